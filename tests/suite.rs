@@ -13,6 +13,7 @@ mod demo;
 mod dns;
 mod dynamodb;
 mod evidence;
+mod harness;
 mod history;
 mod laravel;
 mod monitoring;

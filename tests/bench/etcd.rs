@@ -12,15 +12,17 @@ use tonic::transport::Channel;
 
 use crate::block_on;
 use crate::common::cluster::{Person, until};
+use crate::common::daemon::Daemon;
 use crate::common::dns_server::available;
 use crate::common::link::Link;
 use crate::common::ports::free_port;
 use crate::nodes;
-use crate::process::Process;
+use crate::process;
 
 pub const ETCD: &str = "etcd";
 pub const PUT: &str = "/etcdserverpb.KV/Put";
 pub const RANGE: &str = "/etcdserverpb.KV/Range";
+const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 pub struct Etcd {
     pub members: Vec<Member>,
@@ -30,7 +32,7 @@ pub struct Etcd {
 }
 
 pub struct Member {
-    pub process: Option<Process>,
+    pub process: Option<Daemon>,
     command: Command,
     pub clients: SocketAddr,
     _link: Option<Link>,
@@ -106,6 +108,13 @@ impl Etcd {
                 .args(["--initial-cluster", &peers.join(",")]);
             etcd.start_member(i);
         }
+        for member in &mut etcd.members {
+            let process = member.process.as_mut().expect("it was just started");
+            process.await_answer(|| {
+                let channel = nodes::channel(member.clients, &etcd.tls);
+                block_on(call::<StatusResponse>(channel, STATUS, ())).is_some()
+            });
+        }
         let first_change = || block_on(put(etcd.channel(0), "app", b"up".to_vec()));
         until(
             "etcd accepts a change",
@@ -117,7 +126,7 @@ impl Etcd {
 
     pub fn start_member(&mut self, i: usize) {
         let member = &mut self.members[i];
-        member.process = Some(Process::start(
+        member.process = Some(process::start(
             &mut member.command,
             &self.dir.path().join(format!("m{i}.log")),
         ));
@@ -129,11 +138,7 @@ impl Etcd {
 
     pub fn leader(&self) -> usize {
         let leads = |member: &usize| {
-            let status = block_on(call(
-                self.channel(*member),
-                "/etcdserverpb.Maintenance/Status",
-                (),
-            ));
+            let status = block_on(call(self.channel(*member), STATUS, ()));
             status.is_some_and(|status: StatusResponse| {
                 status
                     .header

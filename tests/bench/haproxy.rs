@@ -10,18 +10,18 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::cluster::{SOON, until};
+use crate::common::daemon::{Daemon, http_status};
 use crate::common::dns_server::available;
-use crate::common::ports::free_port;
+use crate::common::servers::vacant;
 use crate::nodes::Service;
-use crate::process::Process;
+use crate::process;
 
 pub const HAPROXY: &str = "HAProxy";
 /// Quorate's defaults.
 pub const THREE_IN_A_ROW: &str = "fall 3 rise 3";
 
 pub struct Haproxy {
-    pub process: Process,
+    pub process: Daemon,
     log: BufReader<File>,
     unfinished_line: String,
     down: BTreeSet<String>,
@@ -34,7 +34,7 @@ impl Haproxy {
             return None;
         }
         let dir = tempfile::tempdir().expect("a directory");
-        let address = format!("127.0.0.1:{}", free_port());
+        let address = vacant();
         let mut config = format!(
             "global\n maxconn 100\ndefaults\n mode http\n timeout connect 1s\n timeout check 1s\n timeout client 1s\n \
              timeout server 1s\nfrontend f\n bind {address}\n"
@@ -51,10 +51,9 @@ impl Haproxy {
         }
         let [file, log] = ["haproxy.cfg", "log"].map(|name| dir.path().join(name));
         fs::write(&file, config).expect("the configuration");
-        let process = Process::start(Command::new("haproxy").args(["-db", "-f"]).arg(file), &log);
-        until("HAProxy listens", SOON, || {
-            std::net::TcpStream::connect(&address).ok()
-        });
+        let mut process =
+            process::start(Command::new("haproxy").args(["-db", "-f"]).arg(file), &log);
+        process.await_answer(|| http_status(address, "GET /").is_some());
         Some(Self {
             process,
             log: BufReader::new(File::open(log).expect("its log")),

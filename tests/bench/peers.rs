@@ -4,18 +4,17 @@ use std::fmt::Write as _;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
-use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::common::cluster::{ZONE, until};
+use crate::common::cluster::ZONE;
+use crate::common::daemon::{Daemon, http_status};
 use crate::common::dns_server::{available, has_soa};
 use crate::common::ports::free_port;
 use crate::endpoints::{self, ALSO_HEALTHY, HEALTHY};
-use crate::process::Process;
+use crate::process;
 
 const PATH: &str = "/west/health";
-const STARTED: Duration = Duration::from_secs(60);
 const THREE_IN_A_ROW: &str = "up_thresh => 1, ok_thresh => 1, down_thresh => 3";
 
 /// How gdnsd chooses its answer.
@@ -40,7 +39,7 @@ pub struct Peer {
     pub name: &'static str,
     /// Where it serves, if it does.
     pub address: SocketAddr,
-    process: Process,
+    process: Daemon,
     _dir: TempDir,
 }
 
@@ -50,7 +49,7 @@ impl Peer {
     }
 
     fn start(name: &'static str, port: u16, dir: TempDir, command: &mut Command) -> Self {
-        let process = Process::start(command, &dir.path().join("log"));
+        let process = process::start(command, &dir.path().join("log"));
         Self {
             name,
             address: (Ipv4Addr::LOCALHOST, port).into(),
@@ -59,10 +58,9 @@ impl Peer {
         }
     }
 
-    fn wait_until_it_listens(self) -> Self {
-        until(&format!("{} listens", self.name), STARTED, || {
-            std::net::TcpStream::connect(self.address).ok()
-        });
+    fn await_http(mut self) -> Self {
+        self.process
+            .await_answer(|| http_status(self.address, "GET /").is_some());
         self
     }
 
@@ -138,10 +136,8 @@ impl Peer {
         fs::write(dir.path().join("config"), config).expect("the configuration");
         let mut command = Command::new("gdnsd");
         command.arg("-c").arg(dir.path()).arg("start");
-        let peer = Self::start(name, own_port, dir, &mut command);
-        until("gdnsd answers", STARTED, || {
-            has_soa(peer.address, ZONE).then_some(())
-        });
+        let mut peer = Self::start(name, own_port, dir, &mut command);
+        peer.process.await_answer(|| has_soa(peer.address, ZONE));
         Some(peer)
     }
 
@@ -181,7 +177,7 @@ impl Peer {
             dir,
             Command::new("haproxy").arg("-db").arg("-f").arg(file),
         );
-        Some(peer.wait_until_it_listens())
+        Some(peer.await_http())
     }
 
     /// Whether this HAProxy has seen all its servers fail.
@@ -206,8 +202,7 @@ impl Peer {
             .arg("--config.file")
             .arg(file)
             .arg(format!("--web.listen-address=127.0.0.1:{own_port}"));
-        let peer =
-            Self::start("blackbox_exporter", own_port, dir, &mut command).wait_until_it_listens();
+        let peer = Self::start("blackbox_exporter", own_port, dir, &mut command).await_http();
         let path = format!("/probe?module=web&target=http://{HEALTHY}:{port}{PATH}");
         let prometheus = Self::requests("", peer.address, &path, load, 1);
         Some((peer, prometheus))

@@ -2,13 +2,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::Signal;
 use nix::time::ClockId;
 use nix::unistd::Pid;
+
+use crate::common::daemon::Daemon;
 
 /// A measurement that includes the rare work of a node: a read of every record, and a hash of the state.
 pub const LONG_WINDOW: Duration = Duration::from_secs(34);
@@ -16,43 +18,15 @@ pub const LONG_WINDOW: Duration = Duration::from_secs(34);
 /// A name in the table, and a process id.
 pub type Program = (&'static str, u32);
 
-/// A process that ends with this value.
-pub struct Process(Child);
-
-impl Process {
-    pub fn start(command: &mut Command, log: &Path) -> Self {
-        let log = fs::File::create(log).expect("a log");
-        // It is meant for the compiler, and would make a peer with the same allocator use more memory.
-        command.env_remove("MALLOC_CONF");
-        let command = command
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle"))
-            .stderr(log);
-        Self(command.spawn().expect("the program to start"))
-    }
-
-    pub fn pid(&self) -> u32 {
-        self.0.id()
-    }
-
-    /// Stops it as systemd does, and waits until it has ended.
-    pub fn terminate(mut self) {
-        send(self.pid(), Signal::SIGTERM);
-        self.0.wait().expect("a child to wait for");
-    }
+/// Starts a program to measure.
+pub fn start(command: &mut Command, log: &Path) -> Daemon {
+    // It is meant for the compiler, and would make a peer with the same allocator use more memory.
+    Daemon::spawn(command.env_remove("MALLOC_CONF"), log)
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-/// Signals a child that was not waited for, so that its pid cannot belong to another process.
-fn send(pid: u32, signal: Signal) {
-    kill(to_pid(pid), signal).expect("to signal our own child");
+/// Stops it as systemd does, and waits until it has ended.
+pub fn terminate(mut daemon: Daemon) {
+    daemon.stop_with(Signal::SIGTERM);
 }
 
 /// User and system time of all threads, in seconds.

@@ -41,7 +41,7 @@ pub fn measure(table: &mut Table, rounds: u32) {
     let mut etcd = Etcd::start(1, Duration::ZERO, &[]);
     block_on(write_year(&cluster, etcd.as_ref()));
     if let Some(etcd) = &mut etcd {
-        etcd.members[0].process.take().expect("it runs").terminate();
+        crate::process::terminate(etcd.members[0].process.take().expect("it runs"));
     }
     for _ in each_round("year", rounds) {
         let (began, channel) = (
@@ -67,7 +67,7 @@ pub fn measure(table: &mut Table, rounds: u32) {
                 etcd::read(channel.clone()).await
             })),
         );
-        etcd.members[0].process.take().expect("it runs").terminate();
+        crate::process::terminate(etcd.members[0].process.take().expect("it runs"));
     }
 }
 

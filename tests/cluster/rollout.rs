@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::common::cluster::{Cluster, Place, SOON, until};
+use crate::common::daemon::{Daemon, first_line};
 use crate::common::dns_server::available;
 use crate::common::fake_http::{FakeHttp, Reply};
 use crate::common::ports::free_port;
@@ -34,15 +35,7 @@ fn block(name: &str) -> String {
 /// The guide's load balancer, in front of two colours.
 struct Balancer {
     front: SocketAddr,
-    process: Child,
-}
-
-impl Drop for Balancer {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+    _daemon: Daemon,
 }
 
 /// A cluster and a load balancer in which both colours are up, with little time between two looks.
@@ -68,20 +61,16 @@ fn stage(colours: [SocketAddr; 2], directory: &std::path::Path) -> (Cluster, Bal
     let file = directory.join("haproxy.cfg");
     fs::write(&file, here(block("haproxy.cfg")) + "\n").expect("the configuration");
     let mut haproxy = Command::new("haproxy");
-    let process = haproxy
-        .arg("-db")
-        .arg("-f")
-        .arg(file)
-        .stdout(Stdio::null())
-        .spawn()
-        .expect("haproxy to run");
+    haproxy.args(["-db", "-f"]).arg(file);
+    let mut daemon = Daemon::spawn(&mut haproxy, &directory.join("haproxy.log"));
+    // A request at the front would reach a colour, and count as a user's.
+    daemon.await_answer(|| {
+        first_line(([127, 0, 0, 1], api).into(), "show info\n").as_deref() == Some("Name: HAProxy")
+    });
     let balancer = Balancer {
         front: SocketAddr::from(([127, 0, 0, 1], front)),
-        process,
+        _daemon: daemon,
     };
-    until("HAProxy listens", SOON, || {
-        TcpStream::connect(balancer.front).ok()
-    });
 
     let provider = here(block("node.toml")).replace(
         "/usr/local/lib/quorate",

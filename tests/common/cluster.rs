@@ -364,6 +364,10 @@ impl Cluster {
         let mut args = vec!["member", "init"];
         args.extend(members.iter().map(String::as_str));
         until("the first node forms the cluster", SOON, || {
+            // The cluster shows the logs when the test fails.
+            for node in &mut self.nodes {
+                assert_eq!(node.ended(), None, "node {} has ended", node.id);
+            }
             (self.at(1, &args).exit == 0).then_some(())
         });
     }

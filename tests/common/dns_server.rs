@@ -9,11 +9,12 @@ use std::fs;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use super::daemon::Daemon;
 use super::ports::free_port;
 
 /// The key that may update.
@@ -48,31 +49,14 @@ pub enum Kind {
     Knot,
 }
 
-impl Kind {
-    fn program(self) -> &'static str {
-        match self {
-            Self::Bind => "named",
-            Self::Knot => "knotd",
-        }
-    }
-}
-
 /// A running server.
 #[derive(Debug)]
 pub struct DnsServer {
     pub kind: Kind,
     pub port: u16,
     ip: Ipv4Addr,
-    child: Child,
+    daemon: Daemon,
     dir: TempDir,
-}
-
-impl Drop for DnsServer {
-    fn drop(&mut self) {
-        // The child is our own and not yet waited for, so its pid cannot have been given to anything else.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 /// Whether the program is there; when it is not, says so and, under `QUORATE_NO_SKIP=1`, fails.
@@ -147,45 +131,21 @@ impl DnsServer {
     }
 
     fn start_with(kind: Kind, ip: Ipv4Addr, zone: &str, grants: Grants<'_>) -> Self {
-        // A port that was free a moment ago may be taken by now: then another one is tried.
-        for _ in 0..5 {
-            let port = free_port();
-            let dir = tempfile::Builder::new()
-                .prefix("quorate-dns-")
-                .tempdir()
-                .expect("a temporary directory");
-            let child = launch(kind, dir.path(), (ip, port).into(), zone, grants);
-            let mut server = Self {
-                kind,
-                port,
-                ip,
-                child,
-                dir,
-            };
-            if server.wait_until_it_answers(zone) {
-                return server;
-            }
-            eprintln!(
-                "{} did not start on port {port}:\n{}",
-                kind.program(),
-                server.log()
-            );
+        let port = free_port();
+        let address = SocketAddr::from((ip, port));
+        let dir = tempfile::Builder::new()
+            .prefix("quorate-dns-")
+            .tempdir()
+            .expect("a temporary directory");
+        let mut daemon = launch(kind, dir.path(), address, zone, grants);
+        daemon.await_answer(|| has_soa(address, zone));
+        Self {
+            kind,
+            port,
+            ip,
+            daemon,
+            dir,
         }
-        panic!("{} did not start", kind.program());
-    }
-
-    fn wait_until_it_answers(&mut self, zone: &str) -> bool {
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while Instant::now() < deadline {
-            if self.child.try_wait().expect("a child to ask").is_some() {
-                return false;
-            }
-            if has_soa(self.address(), zone) {
-                return true;
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        false
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -202,7 +162,7 @@ impl DnsServer {
                 .unwrap_or_default();
             status.contains("State:\tT")
         };
-        let threads = format!("/proc/{}/task", self.child.id());
+        let threads = format!("/proc/{}/task", self.daemon.pid());
         while !fs::read_dir(&threads)
             .expect("its threads")
             .all(has_stopped)
@@ -226,13 +186,13 @@ impl DnsServer {
     }
 
     fn signal(&self, signal: nix::sys::signal::Signal) {
-        let pid = nix::unistd::Pid::from_raw(self.child.id().try_into().expect("a pid"));
+        let pid = nix::unistd::Pid::from_raw(self.daemon.pid().try_into().expect("a pid"));
         nix::sys::signal::kill(pid, signal).expect("to signal our own child");
     }
 
     /// What the server wrote to its log.
     pub fn log(&self) -> String {
-        fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
+        self.daemon.log()
     }
 
     /// What `dig +short` prints, sorted lines; empty for no answer and for no such name.
@@ -351,7 +311,7 @@ pub fn set_clock(command: &mut Command, library: &str, offset: i64) {
     command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
 }
 
-fn launch(kind: Kind, dir: &Path, address: SocketAddr, zone: &str, grants: Grants<'_>) -> Child {
+fn launch(kind: Kind, dir: &Path, address: SocketAddr, zone: &str, grants: Grants<'_>) -> Daemon {
     let dir_text = dir.display();
     fs::write(dir.join("zone.db"), zone_file(zone)).expect("the zone file");
     let conf = dir.join("conf");
@@ -360,7 +320,6 @@ fn launch(kind: Kind, dir: &Path, address: SocketAddr, zone: &str, grants: Grant
         Kind::Knot => knot_conf(&dir_text.to_string(), address, zone, grants),
     };
     fs::write(&conf, text).expect("the configuration");
-    let log = fs::File::create(dir.join("log")).expect("the log");
     let mut command = match kind {
         Kind::Bind => Command::new("named"),
         Kind::Knot => Command::new("knotd"),
@@ -376,12 +335,7 @@ fn launch(kind: Kind, dir: &Path, address: SocketAddr, zone: &str, grants: Grant
         Kind::Bind => command.arg("-g").args(["-n", "1"]).arg("-c").arg(&conf),
         Kind::Knot => command.arg("-c").arg(&conf),
     };
-    command
-        .stdin(Stdio::null())
-        .stdout(log.try_clone().expect("a second handle"))
-        .stderr(log)
-        .spawn()
-        .expect("the server to start")
+    Daemon::spawn(&mut command, &dir.join("log"))
 }
 
 fn bind_conf(dir: &str, address: SocketAddr, zone: &str, granted: Grants<'_>) -> String {

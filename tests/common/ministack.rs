@@ -3,10 +3,8 @@
 //! Its replicas really replicate, without delay. Tests put a proxy in between to make them slow or broken.
 #![allow(dead_code)]
 
-use std::fs::File;
-use std::net::{SocketAddr, TcpStream};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::net::SocketAddr;
+use std::process::Command;
 
 use aws_sdk_dynamodb::config::{BehaviorVersion, Credentials, Region};
 use aws_sdk_dynamodb::types::{
@@ -15,7 +13,8 @@ use aws_sdk_dynamodb::types::{
 };
 use tempfile::TempDir;
 
-use crate::common::{ports::free_port, python};
+use crate::common::daemon::{Daemon, http_status};
+use crate::common::{python, servers::vacant};
 
 /// The versions that were tried.
 pub const PACKAGES: [&str; 2] = ["ministack==1.5.33", "boto3==1.43.106"];
@@ -24,9 +23,9 @@ pub const KEY: &str = "test";
 
 /// The running server; its process is gone when this is dropped.
 pub struct Ministack {
-    port: u16,
-    child: Child,
-    dir: TempDir,
+    address: SocketAddr,
+    daemon: Daemon,
+    _dir: TempDir,
 }
 
 impl Ministack {
@@ -35,55 +34,33 @@ impl Ministack {
     /// It ends with the thread that calls this (`setpriv --pdeathsig`): call it from the test's own, not from a pool's.
     pub fn start() -> Option<Self> {
         let bin = python::environment(&PACKAGES)?;
-        for _ in 0..5 {
-            let dir = tempfile::Builder::new()
-                .prefix("quorate-ministack-")
-                .tempdir()
-                .expect("a directory");
-            let (port, log) = (
-                free_port(),
-                File::create(dir.path().join("log")).expect("a log"),
-            );
-            let child = Command::new("setpriv")
-                .args(["--pdeathsig", "KILL"])
-                .arg(bin.join("ministack"))
-                .current_dir(dir.path())
-                .envs([
-                    ("BIND_HOST", "127.0.0.1"),
-                    ("SERVICES", "dynamodb,route53,sts,cloudwatch,monitoring"),
-                ])
-                .env("GATEWAY_PORT", port.to_string())
-                .env("HOME", dir.path())
-                .stdin(Stdio::null())
-                .stdout(log.try_clone().expect("a log"))
-                .stderr(log)
-                .spawn()
-                .expect("setpriv to run");
-            let mut server = Self { port, child, dir };
-            if server.wait_until_it_listens() {
-                return Some(server);
-            }
-            eprintln!("ministack did not start on port {port}:\n{}", server.log());
-        }
-        panic!("ministack did not start");
-    }
-
-    fn wait_until_it_listens(&mut self) -> bool {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while Instant::now() < deadline {
-            if self.child.try_wait().expect("a child to ask").is_some() {
-                return false;
-            }
-            if TcpStream::connect(self.address()).is_ok() {
-                return true;
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        false
+        let dir = tempfile::Builder::new()
+            .prefix("quorate-ministack-")
+            .tempdir()
+            .expect("a directory");
+        let address = vacant();
+        let mut command = Command::new("setpriv");
+        command
+            .args(["--pdeathsig", "KILL"])
+            .arg(bin.join("ministack"))
+            .current_dir(dir.path())
+            .envs([
+                ("BIND_HOST", "127.0.0.1"),
+                ("SERVICES", "dynamodb,route53,sts,cloudwatch,monitoring"),
+            ])
+            .env("GATEWAY_PORT", address.port().to_string())
+            .env("HOME", dir.path());
+        let mut daemon = Daemon::spawn(&mut command, &dir.path().join("log"));
+        daemon.await_answer(|| http_status(address, "GET /_ministack/health") == Some(200));
+        Some(Self {
+            address,
+            daemon,
+            _dir: dir,
+        })
     }
 
     pub fn address(&self) -> SocketAddr {
-        ([127, 0, 0, 1], self.port).into()
+        self.address
     }
 
     /// The endpoint of every service.
@@ -93,7 +70,7 @@ impl Ministack {
 
     /// What it wrote to its log.
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
+        self.daemon.log()
     }
 
     /// A DynamoDB client for a region.
@@ -143,13 +120,5 @@ impl Ministack {
             .unwrap_or_else(|error| {
                 panic!("no replica of {table} in {to}: {error:?}\n{}", self.log())
             });
-    }
-}
-
-impl Drop for Ministack {
-    fn drop(&mut self) {
-        // The child is our own and not yet waited for, so its pid cannot have been given to anything else.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -5,6 +5,7 @@ pub mod clojure;
 pub mod clouds;
 pub mod cluster;
 pub mod conda;
+pub mod daemon;
 pub mod databases;
 pub mod dns_fault_proxy;
 pub mod dns_frame;

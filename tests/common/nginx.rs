@@ -1,79 +1,57 @@
 //! Debian's nginx and tinyproxy on loopback, and a chain of certificates for them.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::Ipv4Addr;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use time::OffsetDateTime;
 
-use super::cluster::{SOON, until, write_secret};
+use super::cluster::write_secret;
+use super::daemon::{Daemon, http_status};
 use super::dns_server::available;
 
-/// Killed when dropped.
-pub struct Daemon(Child);
-
-impl Daemon {
-    /// With these lines in its block `http`. It waits until `port` accepts.
-    pub fn nginx(dir: &Path, http: &str, port: u16) -> Option<Self> {
-        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
-            .map(|it| format!("{it}_temp_path tmp;"));
-        let config = format!(
-            "daemon off; master_process off; pid nginx.pid; events {{}}\nhttp {{ access_log off; {}\n{http} }}",
-            temporary.concat()
-        );
-        let file = dir.join("nginx.conf");
-        fs::write(&file, config).unwrap();
-        let dir = dir.to_str().unwrap();
-        Self::start(
-            "nginx",
-            "nginx",
-            &["-p", dir, "-e", "nginx.log", "-c", file.to_str().unwrap()],
-            port,
-        )
-    }
-
-    /// It wants the user `probe` with the password `hunter2`.
-    pub fn tinyproxy(dir: &Path, port: u16) -> Option<Self> {
-        let log = dir.join("tinyproxy.log");
-        let config = format!(
-            "Port {port}\nListen 127.0.0.1\nBasicAuth probe hunter2\nLogFile \"{}\"\n",
-            log.display()
-        );
-        let file = dir.join("tinyproxy.conf");
-        fs::write(&file, config).unwrap();
-        Self::start(
-            "tinyproxy",
-            "tinyproxy-bin",
-            &["-d", "-c", file.to_str().unwrap()],
-            port,
-        )
-    }
-
-    pub fn start(program: &str, package: &str, arguments: &[&str], port: u16) -> Option<Self> {
-        if !available(program, package) {
-            return None;
-        }
-        let child = Command::new("setpriv")
-            .args(["--pdeathsig", "KILL", program])
-            .args(arguments)
-            .spawn();
-        let mut daemon = Self(child.unwrap());
-        until(&format!("{program} listens"), SOON, || {
-            assert_eq!(daemon.0.try_wait().unwrap(), None, "{program} has ended");
-            TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()
-        });
-        Some(daemon)
-    }
+/// With these lines in its block `http`. It waits for an answer at `port`.
+pub fn nginx(dir: &Path, http: &str, port: u16) -> Option<Daemon> {
+    let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        .map(|it| format!("{it}_temp_path tmp;"));
+    let config = format!(
+        "daemon off; master_process off; pid nginx.pid; events {{}}\nhttp {{ access_log off; {}\n{http} }}",
+        temporary.concat()
+    );
+    let file = dir.join("nginx.conf");
+    fs::write(&file, config).unwrap();
+    let arguments = [
+        "-p",
+        dir.to_str().unwrap(),
+        "-e",
+        "stderr",
+        "-c",
+        file.to_str().unwrap(),
+    ];
+    available("nginx", "nginx").then(|| start(dir, "nginx", &arguments, port))
 }
 
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// It wants the user `probe` with the password `hunter2`.
+pub fn tinyproxy(dir: &Path, port: u16) -> Option<Daemon> {
+    let config = format!("Port {port}\nListen 127.0.0.1\nBasicAuth probe hunter2\n");
+    let file = dir.join("tinyproxy.conf");
+    fs::write(&file, config).unwrap();
+    let arguments = ["-d", "-c", file.to_str().unwrap()];
+    available("tinyproxy", "tinyproxy-bin").then(|| start(dir, "tinyproxy", &arguments, port))
+}
+
+fn start(dir: &Path, program: &str, arguments: &[&str], port: u16) -> Daemon {
+    let mut command = Command::new("setpriv");
+    command
+        .args(["--pdeathsig", "KILL", program])
+        .args(arguments);
+    let mut daemon = Daemon::spawn(&mut command, &dir.join(format!("{program}.log")));
+    // A refusal is an answer too: nginx may want TLS, and tinyproxy wants its password.
+    daemon.await_answer(|| http_status((Ipv4Addr::LOCALHOST, port).into(), "GET /").is_some());
+    daemon
 }
 
 /// Writes `root.crt`, and for each name `NAME.crt` and `NAME.key`, valid for `app.example.com` and `localhost` for so many days.

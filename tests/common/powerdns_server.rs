@@ -4,13 +4,13 @@
 
 use std::fs;
 use std::io::Write;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
+use crate::common::daemon::{Daemon, http_status};
 use crate::common::dns_server::{
     KEY_NAME, POWERLESS_KEY, SECRET, ZONE_KEY, available, dig, has_soa,
 };
@@ -24,16 +24,8 @@ const SCHEMA: &str = "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql"
 pub struct PowerDnsServer {
     pub port: u16,
     pub api: u16,
-    child: Child,
+    daemon: Daemon,
     dir: TempDir,
-}
-
-impl Drop for PowerDnsServer {
-    fn drop(&mut self) {
-        // The child is our own and not yet waited for, so its pid cannot have been given to anything else.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl PowerDnsServer {
@@ -52,35 +44,23 @@ impl PowerDnsServer {
     }
 
     fn launch(zone: &str, records: &[(&str, &str, u32, &str)]) -> Self {
-        // A port that was free a moment ago may be taken by now: then others are tried.
-        for _ in 0..5 {
-            let (port, api) = (free_port(), free_port());
-            let dir = tempfile::Builder::new()
-                .prefix("quorate-pdns-")
-                .tempdir()
-                .expect("a temporary directory");
-            let child = spawn(dir.path(), port, api, zone, records);
-            let mut server = Self {
-                port,
-                api,
-                child,
-                dir,
-            };
-            let deadline = Instant::now() + Duration::from_secs(30);
-            while Instant::now() < deadline
-                && server.child.try_wait().expect("a child to ask").is_none()
-            {
-                if has_soa(server.address(), zone)
-                    && TcpStream::connect((Ipv4Addr::LOCALHOST, api)).is_ok()
-                {
-                    return server;
-                }
-                std::thread::sleep(Duration::from_millis(50));
-            }
-            let log = fs::read_to_string(server.dir.path().join("log")).unwrap_or_default();
-            eprintln!("pdns_server did not start on port {port}:\n{log}");
-        }
-        panic!("pdns_server did not start");
+        let (port, api) = (free_port(), free_port());
+        let dir = tempfile::Builder::new()
+            .prefix("quorate-pdns-")
+            .tempdir()
+            .expect("a temporary directory");
+        let daemon = spawn(dir.path(), port, api, zone, records);
+        let mut server = Self {
+            port,
+            api,
+            daemon,
+            dir,
+        };
+        let (dns, http) = (server.address(), server.api_address());
+        server
+            .daemon
+            .await_answer(|| has_soa(dns, zone) && http_status(http, "GET /api").is_some());
+        server
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -158,7 +138,7 @@ fn spawn(
     api: u16,
     zone: &str,
     records: &[(&str, &str, u32, &str)],
-) -> Child {
+) -> Daemon {
     let schema = fs::read_to_string(SCHEMA).expect("the schema");
     let mut lines = vec![format!(
         "INSERT INTO domains (id, name, type) VALUES (1, '{zone}', 'NATIVE');\n"
@@ -201,16 +181,12 @@ fn spawn(
         dir.display()
     );
     fs::write(dir.join("pdns.conf"), conf).expect("the configuration");
-    let log = fs::File::create(dir.join("log")).expect("the log");
-    Command::new("pdns_server")
+    let mut command = Command::new("pdns_server");
+    command
         .env(
             "PATH",
             std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin",
         )
-        .arg(format!("--config-dir={}", dir.display()))
-        .stdin(Stdio::null())
-        .stdout(log.try_clone().expect("a second handle"))
-        .stderr(log)
-        .spawn()
-        .expect("the server to start")
+        .arg(format!("--config-dir={}", dir.display()));
+    Daemon::spawn(&mut command, &dir.join("log"))
 }

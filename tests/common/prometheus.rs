@@ -4,24 +4,17 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::cluster::{SOON, until};
+use super::daemon::{Daemon, http_status};
 use super::ports::free_port;
 
 pub struct Prometheus {
-    child: Child,
+    _daemon: Daemon,
     address: SocketAddr,
     _dir: tempfile::TempDir,
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Prometheus {
@@ -35,22 +28,18 @@ impl Prometheus {
         fs::write(dir.path().join("prometheus.yml"), config.to_string()).unwrap();
 
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
-        let child = Command::new("prometheus")
+        let mut command = Command::new("prometheus");
+        command
             .args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"])
             .arg(format!("--web.listen-address={address}"))
-            .current_dir(&dir)
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let prometheus = Self {
-            child,
+            .current_dir(&dir);
+        let mut daemon = Daemon::spawn(&mut command, &dir.path().join("log"));
+        daemon.await_answer(|| http_status(address, "GET /-/ready") == Some(200));
+        Self {
+            _daemon: daemon,
             address,
             _dir: dir,
-        };
-        until("Prometheus answers", SOON, || {
-            prometheus.get("query", &[("query", "up")])
-        });
-        prometheus
+        }
     }
 
     fn get(&self, route: &str, parameters: &[(&str, &str)]) -> Option<Value> {

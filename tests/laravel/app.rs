@@ -1,14 +1,11 @@
-//! A Laravel application with the package in it, one process group for each region.
+//! A Laravel application with the package in it, one server for each region.
 
-use std::net::{SocketAddr, TcpStream};
-use std::os::unix::process::CommandExt as _;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
-
-use crate::common::cluster::{SOON, until};
+use crate::common::daemon::{await_answer, http_status, spawn_logged};
+use crate::common::databases::Family;
 use crate::common::ports::free_port;
 
 /// For tests in which no dependency is slow. On a busy machine, the stand-in for `DynamoDB` can miss the package's time limits.
@@ -48,7 +45,8 @@ pub fn artisan(directory: &Path, command: &[&str], env: &[(&str, &str)]) {
 /// The application as one region runs it; gone when dropped.
 pub struct App {
     pub address: SocketAddr,
-    server: Child,
+    /// The workers are children of the server, and must end with it.
+    _server: Family,
     log: PathBuf,
 }
 
@@ -56,7 +54,8 @@ impl App {
     /// Starts it for a region, with `env` besides the region's name.
     pub fn start(directory: &Path, region: &str, env: &[(&str, &str)]) -> Self {
         let port = free_port();
-        let server = Command::new("php")
+        let mut command = Command::new("php");
+        command
             .args([
                 "-S",
                 &format!("127.0.0.1:{port}"),
@@ -68,24 +67,20 @@ impl App {
             .env("QUORATE_REGION", region)
             .envs(env.iter().copied())
             // Three sites ask at a time, and one answer may wait for DynamoDB.
-            .env("PHP_CLI_SERVER_WORKERS", "6")
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            // The workers are children of the server's, so the group is what must be killed.
-            .process_group(0)
-            .spawn()
-            .expect("php to run");
+            .env("PHP_CLI_SERVER_WORKERS", "6");
+        let output = directory.join(format!("server-{port}.log"));
+        let mut server = Family(spawn_logged(&mut command, &output));
+
+        // PHP's server refuses an unknown method itself, so the application sees no request before those of the test.
         let address = SocketAddr::from(([127, 0, 0, 1], port));
-        let log = directory.join("storage/logs/laravel.log");
-        let app = Self {
-            address,
-            server,
-            log,
-        };
-        until("the application listens", SOON, || {
-            TcpStream::connect(address).ok()
+        await_answer(&mut server.0, &output, || {
+            http_status(address, "READY /") == Some(501)
         });
-        app
+        Self {
+            address,
+            _server: server,
+            log: directory.join("storage/logs/laravel.log"),
+        }
     }
 
     /// The last entries of Laravel's log, without stack traces. Regions that run in one directory share it.
@@ -98,10 +93,6 @@ impl App {
 
 impl Drop for App {
     fn drop(&mut self) {
-        if let Ok(group) = i32::try_from(self.server.id()) {
-            let _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
-        }
-        let _ = self.server.wait();
         if std::thread::panicking() {
             eprintln!(
                 "--- the application at {}, the end of its log:\n{}",

@@ -13,7 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use super::recipes::{block, certify};
 use crate::common::cluster::{SOON, until, write_secret};
 use crate::common::conda;
-use crate::common::nginx::Daemon;
+use crate::common::daemon::{Daemon, http_status};
 use crate::common::ports::free_port;
 use crate::common::servers::{Server, serve};
 
@@ -55,9 +55,33 @@ impl Mailpit {
              --smtp-require-{required} --smtp-strict-rfc-headers --smtp-allowed-recipients @example.com$",
             dir.path().display()
         );
-        let arguments: Vec<_> = arguments.split(' ').collect();
+        let mut command = Command::new("setpriv");
+        command
+            .args(["--pdeathsig", "KILL"])
+            .arg(bin.join("mailpit"))
+            .args(arguments.split(' '));
+        let mut daemon = Daemon::spawn(&mut command, &dir.path().join("log"));
+
+        let scheme = if required == "tls" { "smtps" } else { "smtp" };
+        let mut noop = Command::new("curl");
+        noop.args([
+            "--noproxy",
+            "*",
+            "--max-time",
+            "10",
+            "--ssl-reqd",
+            "--request",
+            "NOOP",
+            "--cacert",
+        ])
+        .arg(dir.path().join("ca.crt"))
+        .arg(format!("{scheme}://127.0.0.1:{smtp}"));
+        daemon.await_answer(|| {
+            http_status(([127, 0, 0, 1], api).into(), "GET /readyz") == Some(200)
+                && noop.output().unwrap().status.success()
+        });
         Some(Self {
-            _daemon: Daemon::start(bin.join("mailpit").to_str()?, "mailpit", &arguments, smtp)?,
+            _daemon: daemon,
             settings: settings(dir.path(), smtp),
             dir,
             api,

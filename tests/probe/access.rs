@@ -11,7 +11,8 @@ use tempfile::TempDir;
 
 use super::{client, expect_results};
 use crate::common::cluster::write_secret;
-use crate::common::nginx::{Daemon, write_chain};
+use crate::common::daemon::Daemon;
+use crate::common::nginx::{nginx, tinyproxy, write_chain};
 use crate::common::ports::free_port;
 
 const LOCATIONS: &str = r#"
@@ -67,7 +68,7 @@ impl Site {
             format!("{own} ssl; {}", secure("own")),
         ];
         let http = servers.map(|it| format!("server {{ listen 127.0.0.1:{it} {LOCATIONS} }}\n"));
-        let nginx = Daemon::nginx(dir.path(), &http.concat(), own)?;
+        let nginx = nginx(dir.path(), &http.concat(), own)?;
         Some(Self {
             dir,
             ports,
@@ -310,7 +311,7 @@ async fn a_secret_goes_only_where_the_node_file_says() {
 async fn a_proxy_that_fails_is_the_nodes_trouble_and_an_endpoint_behind_it_is_not() {
     let Some(site) = Site::start() else { return };
     let (port, vacant) = (free_port(), free_port());
-    let Some(_proxy) = Daemon::tinyproxy(site.dir.path(), port) else {
+    let Some(_proxy) = tinyproxy(site.dir.path(), port) else {
         return;
     };
     let [plain, tls, ..] = site.ports;

@@ -29,7 +29,10 @@ add_node node-4 198.51.100.14
 add_node node-5 192.0.2.14
 add_node node-6 203.0.113.15
 : > "$scratch/chat"
-for id in {1..6}; do nsenter "--net=/run/netns/node-$id" python3 "$here/chat.py" "$scratch/chat" & done
+for id in {1..6}; do
+    nsenter "--net=/run/netns/node-$id" python3 "$here/chat.py" "$scratch/chat" 2> "$scratch/chat-$id.log" &
+    chats[id]=$!
+done
 
 # --- The machines: each sees the real system and writes into a layer of its own. ------------------------------------------
 layers=$scratch/layers
@@ -69,6 +72,25 @@ export layers
 
 # --- Stand-ins for sudo, systemd and ssh, which these machines lack. -----------------------------------------
 tool() { cat > "$scratch/bin/$1" && chmod 755 "$scratch/bin/$1"; }
+# usage: await-answer PID LOG COMMAND…    Repeats the command until it succeeds. If the server ends, this fails at once with its log.
+tool await-answer <<'END'
+#!/bin/bash
+until "${@:3}"; do
+    kill -0 "$1" 2> /dev/null && ((SECONDS < 180)) || { echo "no answer to: ${*:3}"; cat "$2"; exit 1; } >&2
+    sleep 0.1
+done
+END
+# usage: speaks HTTP|SSH ADDRESS PORT    An open port is not enough: the server must send a line of that protocol.
+tool speaks <<'END'
+#!/bin/bash
+exec 2> /dev/null
+exec 3<> "/dev/tcp/$2/$3" || exit
+[[ $1 != HTTP ]] || printf 'GET / HTTP/1.0\r\n\r\n' >&3
+read -rt 2 line <&3 && [[ $line == "$1"* ]]
+END
+for id in {1..6}; do
+    await-answer "${chats[id]}" "$scratch/chat-$id.log" nsenter "--net=/run/netns/node-$id" speaks HTTP 127.0.0.2 8065
+done
 tool sudo <<'END'
 #!/bin/bash
 exec "$@"
@@ -108,7 +130,7 @@ case "${*%.service}" in
         chown -R bind:bind /var/lib/bind
         named-checkconf
         setsid named -u bind -f -4 > "$world/named.log" 2>&1 < /dev/null &
-        until dig +short +time=1 +tries=1 @192.0.2.53 example.com SOA | grep -q hostmaster; do sleep 0.1; done
+        await-answer $! "$world/named.log" sh -c 'dig +short +time=1 +tries=1 @192.0.2.53 example.com SOA | grep -q hostmaster'
         ;;
     'stop nginx') kill "$(cat "$world/$(basename "${HOME%/*}").pid")" ;;
     'start nginx')
@@ -152,10 +174,10 @@ set -o pipefail
 [[ $* == */usr/bin/quorated* ]] || exec /usr/bin/sha256sum "$@"
 openssl dgst -sha256 -r "$@" | sed 's/ \*/  /'
 END
-# A region's health endpoint; returns once it listens.
+# A region's health endpoint; returns once it answers.
 tool region <<'END'
 #!/bin/bash
-python3 - "$1" "$2" > /dev/null 2>&1 < /dev/null <<'PYTHON' &
+python3 - "$1" "$2" > "$2.log" 2>&1 < /dev/null <<'PYTHON' &
 import http.server, os, sys
 class Health(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
@@ -170,7 +192,7 @@ with open(sys.argv[2], "w") as file:
     file.write(str(os.getpid()))
 server.serve_forever()
 PYTHON
-until (exec 3<> "/dev/tcp/$1/80") 2> /dev/null; do sleep 0.1; done
+await-answer $! "$2.log" speaks HTTP "$1" 80
 END
 
 region 203.0.113.10 "$scratch/eu.pid"
@@ -208,9 +230,10 @@ Ciphers aes128-gcm@openssh.com
 END
     for address in 203.0.113.11 198.51.100.12 192.0.2.13 192.0.2.14 192.0.2.53 203.0.113.10 "$@"; do
         machine=$(machine_of "$address")
-        on "$machine" "$(command -v sshd)" -f /dev/null -h "$scratch/host-key" -o "ListenAddress $address" -o 'PidFile none' \
+        on "$machine" "$(command -v sshd)" -D -e -f /dev/null -h "$scratch/host-key" -o "ListenAddress $address" -o 'PidFile none' \
             -o "AuthorizedKeysFile $scratch/user-key.pub" -o 'StrictModes no' -o "Subsystem sftp internal-sftp -d $layers/$machine/home" \
-            -o "SetEnv PATH=$PATH HOME=$layers/$machine/home world=$world"
+            -o "SetEnv PATH=$PATH HOME=$layers/$machine/home world=$world" > "$scratch/sshd-$address.log" 2>&1 < /dev/null &
+        await-answer $! "$scratch/sshd-$address.log" speaks SSH "$address" 22
     done
     on laptop sh -c 'umask 077; echo http://127.0.0.1:8065/hooks/only-the-nodes-know > slack-url.txt'
     # `cluster create` connects to the default controls once. In this network their addresses are the bridge's own.
@@ -237,12 +260,12 @@ serve_release() {
     mkdir -p "$releases"/{latest,download}
     ln -s "$package" "$releases/latest/download"
     ln -s "$package" "$releases/download/v$("$binaries/quorated" --version | cut -d' ' -f2)"
-    python3 -m http.server --bind 127.0.0.1 --directory "$scratch/site" 8000 > /dev/null 2>&1 &
+    python3 -m http.server --bind 127.0.0.1 --directory "$scratch/site" 8000 > "$scratch/site.log" 2>&1 &
+    await-answer $! "$scratch/site.log" speaks HTTP 127.0.0.1 8000
     tool curl <<END
 #!/bin/bash
 exec $(command -v curl) "\${@/#"$repository"/$QUORATE_REPOSITORY}"
 END
-    until (exec 3<> /dev/tcp/127.0.0.1/8000) 2> /dev/null; do sleep 0.1; done
 }
 
 # Waits for a pattern in a file.

@@ -1,15 +1,14 @@
 //! RDS and Auto Scaling, as moto plays them. `aws_states.py` has the states that moto lacks.
 
 use std::fs;
-use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 
-use nix::sys::signal::Signal;
 use quorate::core::RuleOutcome::{Fail, Pass};
 
-use super::{START_TIMEOUT, Server, output, run_cases, shell};
+use super::{output, run_cases, shell};
 use crate::actions::{EXAMPLES, back, check, expect, gate, parse, run, snippet};
-use crate::common::cluster::{until, write_secret};
+use crate::common::cluster::write_secret;
+use crate::common::daemon::{Daemon, http_status};
 use crate::common::{python, servers::vacant};
 
 /// moto goes on naming the source of a replica that it has promoted. RDS names one only for a replica.
@@ -68,17 +67,9 @@ async fn a_replica_is_promoted_and_a_group_only_grows() {
         ]);
         command
     };
-    let _moto = Server::start(
-        "moto",
-        command(&format!(
-            "exec python -c '{MOTO}' -H 127.0.0.1 -p {}",
-            address.port()
-        )),
-        Signal::SIGKILL,
-    );
-    until("moto listens", START_TIMEOUT, || {
-        TcpStream::connect(address).ok()
-    });
+    let script = format!("exec python -c '{MOTO}' -H 127.0.0.1 -p {}", address.port());
+    let mut moto = Daemon::spawn(&mut command(&script), &dir.join("moto.log"));
+    moto.await_answer(|| http_status(address, "GET /moto-api/") == Some(200));
     let aws = |arguments: &str| output(command(&format!("aws --output text {arguments}")));
 
     write_secret(&dir.join("aws-access-key-id"), "testing");

@@ -3,14 +3,14 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::Signal;
 use quorate::core::ActionCall;
 use quorate::core::RuleOutcome::{Fail, Pass, Unknown};
 use serde_json::{Value, json};
 
-use super::{START_TIMEOUT, Server, output, shell};
+use super::{START_TIMEOUT, output, shell};
 use crate::actions::{ask, back, check, example, expect, parse, run};
-use crate::common::cluster::{until, write_secret};
+use crate::common::cluster::write_secret;
+use crate::common::daemon::{Daemon, http_status};
 use crate::common::{conda, pki::Pki, servers::vacant};
 
 const ACTION: &str = "kubernetes-scale";
@@ -35,14 +35,15 @@ async fn a_deployment_is_scaled_and_waited_for() {
     let script = format!(
         "exec etcd --listen-client-urls http://{store} --advertise-client-urls http://{store} --listen-peer-urls http://{peer}"
     );
-    let _etcd = Server::start("etcd", shell(dir, &etcd, &script), Signal::SIGKILL);
+    let mut store_server = Daemon::spawn(&mut shell(dir, &etcd, &script), &dir.join("etcd.log"));
+    store_server.await_answer(|| http_status(store, "GET /health") == Some(200));
     let script = format!(
         "exec kube-apiserver --etcd-servers http://{store} --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --secure-port {} \
          --endpoint-reconciler-type none --cert-dir . --token-auth-file tokens --authorization-mode RBAC \
          --service-account-issuer https://{api} --service-account-key-file accounts.key --service-account-signing-key-file accounts.key",
         api.port()
     );
-    let _api = Server::start("api", shell(dir, &bin, &script), Signal::SIGKILL);
+    let mut api_server = Daemon::spawn(&mut shell(dir, &bin, &script), &dir.join("api.log"));
     let curl = |rest: &str| {
         shell(
             dir,
@@ -52,13 +53,12 @@ async fn a_deployment_is_scaled_and_waited_for() {
             ),
         )
     };
-    until("the API server is ready", START_TIMEOUT, || {
+    api_server.await_answer(|| {
         curl("/api/v1/namespaces/default")
             .output()
             .unwrap()
             .status
             .success()
-            .then_some(())
     });
 
     let create = |group: &str, kind: &str, mut object: Value| {

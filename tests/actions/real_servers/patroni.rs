@@ -8,9 +8,10 @@ use nix::sys::signal::Signal;
 use quorate::core::RuleOutcome::{Fail, Pass, Unknown};
 use serde_json::json;
 
-use super::{START_TIMEOUT, Server, output, shell, until_it_passes};
+use super::{START_TIMEOUT, output, shell, until_it_passes};
 use crate::actions::{back, check, example, expect, gate, parse, run};
 use crate::common::cluster::{until, write_secret};
+use crate::common::daemon::{Daemon, http_status};
 use crate::common::{python, servers::vacant, skip};
 
 const POSTGRESQL: &str = "/usr/lib/postgresql/15/bin";
@@ -18,7 +19,7 @@ const POSTGRESQL: &str = "/usr/lib/postgresql/15/bin";
 struct Site {
     api: SocketAddr,
     port: u16,
-    _patroni: Server,
+    _patroni: Daemon,
 }
 
 impl Site {
@@ -49,11 +50,10 @@ impl Site {
         fs::write(dir.join(format!("{name}.yml")), config.to_string()).unwrap();
         // PostgreSQL refuses to run as root.
         let script = format!("exec unshare --map-user=nobody patroni {name}.yml");
-        let patroni = Server::start(name, shell(dir, bin, &script), Signal::SIGTERM);
-        until("Patroni has a leader", START_TIMEOUT, || {
-            let answer = shell(dir, bin, &format!("curl -fs -m 10 http://{api}/leader")).output();
-            answer.unwrap().status.success().then_some(())
-        });
+        let log = dir.join(format!("{name}.log"));
+        let mut patroni = Daemon::spawn(&mut shell(dir, bin, &script), &log);
+        patroni.stop_with(Signal::SIGTERM);
+        patroni.await_answer(|| http_status(api, "GET /leader") == Some(200));
         Self {
             api,
             port: database.port(),

@@ -6,7 +6,7 @@ use crate::common::cluster::{
 };
 use crate::common::dns_server::DnsServer;
 use crate::common::fake_channels::{CHAT, FakeChannels};
-use crate::common::nginx::{Daemon, write_chain};
+use crate::common::nginx::{nginx, write_chain};
 use crate::common::ports::free_port;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -28,7 +28,7 @@ async fn every_second_request_fails_behind_a_load_balancer() {
          server {{ listen 127.0.0.1:{second}; if (-f {home}/broken) {{ return 502; }} return 200; }}
          server {{ listen 127.0.0.1:{east}; return 200; }}"
     );
-    let Some(_nginx) = Daemon::nginx(dir.path(), &http, east) else {
+    let Some(_nginx) = nginx(dir.path(), &http, east) else {
         return;
     };
 

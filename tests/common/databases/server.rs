@@ -12,6 +12,7 @@ use nix::unistd::Pid;
 use tempfile::TempDir;
 
 use super::{Family, Fence, HERE, await_that};
+use crate::common::daemon::{await_answer, spawn_logged};
 use crate::common::dns_server::available;
 use crate::common::netns::Net;
 
@@ -121,16 +122,7 @@ impl Server {
     }
 
     fn spawn(&self, log: &str, words: &[&str]) -> Child {
-        let log = fs::File::options()
-            .create(true)
-            .append(true)
-            .open(self.file(log))
-            .unwrap();
-        self.command(words)
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn()
-            .unwrap()
+        spawn_logged(&mut self.command(words), &self.file(log))
     }
 
     /// Starts a program on the server's machine, with its output in the file `log`.
@@ -245,13 +237,11 @@ impl Server {
     }
 
     pub fn start(&mut self) {
-        self.process = Some(self.spawn("server.log", &["run"]));
-        await_that("the database answers", || {
-            self.command(&["admin", "SELECT 1"])
-                .output()
-                .unwrap()
-                .status
-                .success()
+        let log = self.file("server.log");
+        let mut query = self.command(&["admin", "SELECT 1"]);
+        let process = self.spawn("server.log", &["run"]);
+        await_answer(self.process.insert(process), &log, || {
+            query.output().unwrap().status.success()
         });
     }
 
@@ -262,7 +252,10 @@ impl Server {
             Kind::PostgreSql => Signal::SIGQUIT,
             Kind::MariaDb => Signal::SIGKILL,
         };
-        if let Some(mut process) = self.process.take() {
+        // The id of a child that was collected may be another's.
+        if let Some(mut process) = self.process.take()
+            && matches!(process.try_wait(), Ok(None))
+        {
             let _ = kill(Pid::from_raw(process.id().try_into().unwrap()), signal);
             let _ = process.wait();
         }

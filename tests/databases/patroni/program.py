@@ -62,6 +62,10 @@ class Machine:
     def start(self) -> None:
         self.patroni = self.spawn("run")
 
+    def is_ready(self) -> bool:
+        assert self.patroni.poll() is None, f"Patroni has ended:\n{(SHARED / f'{self.host}.log').read_text()}"
+        return self.passes("/health")
+
     def passes(self, path: str) -> bool:
         return self.attempt("api", path).returncode == 0
 
@@ -90,7 +94,7 @@ class Cluster:
         for member in self.members:
             member.do("configure", store.host, sources)
             member.start()
-        until("both members run", lambda: all(member.passes("/health") for member in self.members))
+        until("both members run", lambda: all(member.is_ready() for member in self.members))
 
     def leader(self) -> Machine:
         return until("a leader", lambda: next((member for member in self.members if member.passes("/leader")), None))

@@ -75,7 +75,7 @@ pub struct Region {
     side: Side,
     clients: Vec<Family>,
     pub members: [Member; 2],
-    _store: Family,
+    store: Family,
     pub application: Machine,
 }
 
@@ -90,7 +90,7 @@ impl Region {
                 patroni: None,
                 machine,
             }),
-            _store: application.spawn("etcd.log", &["store"]),
+            store: application.spawn("etcd.log", &["store"]),
             application,
         }
     }
@@ -120,6 +120,19 @@ impl Region {
             member.start_patroni();
         }
         await_that("both members run", || {
+            assert!(
+                self.store.is_running(),
+                "etcd has ended:\n{}",
+                self.application.read("etcd.log")
+            );
+            // A machine shows its logs when the test fails.
+            for patroni in self
+                .members
+                .iter_mut()
+                .filter_map(|member| member.patroni.as_mut())
+            {
+                assert!(patroni.is_running(), "Patroni has ended");
+            }
             self.members.iter().all(|member| member.passes("/health"))
         });
     }

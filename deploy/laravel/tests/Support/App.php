@@ -25,7 +25,8 @@ final class App
         $this->port = Process::freePort();
         $server = ['php', '-S', "127.0.0.1:$this->port", '-t', 'public', 'public/index.php'];
         $this->process = new Process($server, $env, TEST_APP);
-        Process::until('the application listens', fn (): bool => is_resource(@stream_socket_client("tcp://127.0.0.1:$this->port")));
+        // PHP's server refuses an unknown method itself, so the application sees no request before those of the test.
+        $this->process->awaitAnswer($this->port, "READY / HTTP/1.0\r\n\r\n", ' 501 ');
     }
 
     /** The environment of a deployment in eu-west-3 whose DynamoDB is at `endpoint`. */

@@ -22,7 +22,8 @@ final class FakeDynamoDb
         $port = Process::freePort();
         $this->endpoint = "http://127.0.0.1:$port";
         $this->process = new Process(['php', __DIR__.'/dynamodb.php', (string) $port, $this->directory.'/mode', $this->directory.'/requests']);
-        Process::until('the fake listens', fn (): bool => is_resource(@stream_socket_client("tcp://127.0.0.1:$port")));
+        // In some modes it answers nothing, and tests count its requests. So it says itself when it is ready.
+        $this->process->await('the fake listens', fn (): bool => str_contains($this->process->log(), "listens on $port"));
     }
 
     public function mode(string $mode): void

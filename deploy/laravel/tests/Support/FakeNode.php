@@ -35,7 +35,7 @@ final class FakeNode
 
         $certificate = $certifiedAs === null ? [] : [$this->certify($certifiedAs)];
         $this->process = new Process(['php', __DIR__.'/node.php', $this->directory, ...$certificate]);
-        Process::until('the node listens', fn (): bool => is_file("$this->directory/port"));
+        $this->process->await('the node listens', fn (): bool => is_file("$this->directory/port"));
         $this->address = ($certifiedAs === null ? 'http' : 'https').'://127.0.0.1:'.file_get_contents("$this->directory/port");
     }
 

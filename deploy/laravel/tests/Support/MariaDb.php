@@ -42,7 +42,7 @@ final class MariaDb
             // A write that waits for a busy disk would make this server slow when a test needs it healthy.
             '--innodb-flush-log-at-trx-commit=0',
         ], $env);
-        Process::until('MariaDB listens', fn (): bool => is_resource(@stream_socket_client("tcp://127.0.0.1:$this->port")));
+        $this->process->awaitAnswer($this->port, '', 'MariaDB');
     }
 
     public function stop(): void

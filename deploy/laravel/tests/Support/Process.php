@@ -62,6 +62,31 @@ final class Process
         return proc_get_status($this->process)['running'];
     }
 
+    /** Waits until this server is ready. If it ends, this fails at once with its log. */
+    public function await(string $what, \Closure $isReady): void
+    {
+        self::until($what, function () use ($what, $isReady): bool {
+            $ready = $isReady();
+
+            return $this->runs() ? $ready : throw new \RuntimeException("the process ended before $what:\n".$this->log());
+        });
+    }
+
+    /** Waits until the server's answer to a request has this text. An open port is not enough: the server may still fail. */
+    public function awaitAnswer(int $port, string $request, string $text): void
+    {
+        $this->await("port $port answers $text", static function () use ($port, $request, $text): bool {
+            $stream = @stream_socket_client("tcp://127.0.0.1:$port");
+            if ($stream === false) {
+                return false;
+            }
+            stream_set_timeout($stream, 2);
+            @fwrite($stream, $request);
+
+            return str_contains((string) @fread($stream, 1024), $text);
+        });
+    }
+
     /** Waits for the end. */
     public function exitCode(float $seconds = 60): int
     {

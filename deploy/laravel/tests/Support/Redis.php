@@ -19,7 +19,7 @@ final class Redis
         $this->process = new Process([
             'redis-server', '--port', (string) $this->port, '--bind', '127.0.0.1', '--save', '', '--requirepass', self::PASSWORD,
         ]);
-        Process::until('Redis listens', fn (): bool => is_resource(@stream_socket_client("tcp://127.0.0.1:$this->port")));
+        $this->process->awaitAnswer($this->port, "PING\r\n", '-NOAUTH');
     }
 
     public function stop(): void

@@ -20,7 +20,7 @@ final class Relay
         touch("$this->modeFile.applied");
         $this->port = Process::freePort();
         $this->process = new Process(['php', __DIR__.'/relay.php', (string) $this->port, (string) $target, $this->modeFile]);
-        Process::until('the relay listens', fn (): bool => is_resource(@stream_socket_client("tcp://127.0.0.1:$this->port")));
+        $this->process->await('the relay is open', fn (): bool => file_get_contents("$this->modeFile.applied") === 'open');
     }
 
     /** Changes how it behaves; `relay.php` describes the modes. */

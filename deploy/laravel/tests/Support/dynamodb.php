@@ -11,6 +11,7 @@ declare(strict_types=1);
 
 [, $port, $modeFile, $requestsFile] = $argv;
 $server = stream_socket_server("tcp://127.0.0.1:$port") ?: exit(1);
+echo "listens on $port\n";
 $open = [];
 $failed = 0;
 
