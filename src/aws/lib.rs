@@ -30,6 +30,7 @@ use aws_smithy_types::{
     DateTime, config_bag::ConfigBag, date_time::Format, error::metadata::ProvideErrorMetadata,
 };
 use aws_types::origin::Origin;
+use futures::future::BoxFuture;
 use tokio::sync::OnceCell;
 
 use self::credentials::{CredentialCache, NoCredentials};
@@ -137,7 +138,8 @@ impl Access {
         builder.build()
     }
 
-    async fn load_defaults(&self) -> SdkConfig {
+    /// The box keeps the loader's code in this crate.
+    fn load_defaults(&self) -> BoxFuture<'static, SdkConfig> {
         let mut loader = aws_config::defaults(BehaviorVersion::latest())
             .http_client(HTTP.clone())
             .retry_config(RetryConfig::disabled())
@@ -149,7 +151,7 @@ impl Access {
         if let Some(profile) = &self.settings.profile {
             loader = loader.profile_name(profile);
         }
-        loader.load().await
+        Box::pin(loader.load())
     }
 }
 

@@ -9,6 +9,7 @@ use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use reqwest::{RequestBuilder, Url, header};
 use rustls::{ClientConfig, RootCertStore};
 use rustls_platform_verifier::BuilderVerifierExt;
@@ -191,7 +192,17 @@ pub async fn send(call: &str, request: RequestBuilder) -> Result<Answer, CallErr
 }
 
 /// As [`send`], with another limit for the answer.
-pub async fn send_within(
+///
+/// The box keeps the client's code in this crate: every crate that awaits an `async fn` compiles it again.
+pub fn send_within(
+    call: &str,
+    request: RequestBuilder,
+    body_limit: usize,
+) -> BoxFuture<'_, Result<Answer, CallError>> {
+    Box::pin(exchange(call, request, body_limit))
+}
+
+async fn exchange(
     call: &str,
     request: RequestBuilder,
     body_limit: usize,

@@ -1,6 +1,6 @@
 //! Checks the guards of rollouts. The results go into the log, where they decide whether traffic returns.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Leader, LeadershipLost, Log};
@@ -10,16 +10,15 @@ use quorate_core::{
 };
 
 /// Runs the check of a guard.
-#[async_trait]
 pub trait Guards: Send + Sync {
     /// Compares the new region with the old one. Ends within the guard's interval.
-    async fn check(
-        &self,
-        service: &ServiceName,
-        guard: &Guard,
-        new: &Region,
-        old: &Region,
-    ) -> GuardResult;
+    fn check<'a>(
+        &'a self,
+        service: &'a ServiceName,
+        guard: &'a Guard,
+        new: &'a Region,
+        old: &'a Region,
+    ) -> BoxFuture<'a, GuardResult>;
 }
 
 impl<L: Log> Leader<L> {

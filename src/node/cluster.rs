@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::future::{join_all, try_join_all};
 use prost_types::Timestamp;
 use tokio::sync::{mpsc, watch};
@@ -32,28 +32,29 @@ pub(super) const SILENT: Duration = Duration::from_secs(5);
 /// A member that lacks more entries than this counts as behind. They are about half a minute of the log.
 const BEHIND: u64 = 100;
 
-#[async_trait]
 impl Cluster for Node {
-    async fn catch_up(&self, consistency: Consistency) -> Result<(), ClusterError> {
-        self.initialised()?;
-        self.refuse_if_retired()?;
-        if consistency == Consistency::Stale || Sabotage::StaleReads.active() {
-            return Ok(());
-        }
-        self.confirm_state().await?;
-        if self.raft.is_new() {
-            // The first leader commits the version before it begins. Until then, a new cluster would look like an old one.
-            self.local_leader().await;
-        }
-        Ok(())
+    fn catch_up(&self, consistency: Consistency) -> BoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move {
+            self.initialised()?;
+            self.refuse_if_retired()?;
+            if consistency == Consistency::Stale || Sabotage::StaleReads.active() {
+                return Ok(());
+            }
+            self.confirm_state().await?;
+            if self.raft.is_new() {
+                // The first leader commits the version before it begins. Until then, a new cluster would look like an old one.
+                self.local_leader().await;
+            }
+            Ok(())
+        })
     }
 
     fn standing(&self) -> Standing {
         self.current_standing()
     }
 
-    async fn wait_for_fences(&self, service: &ServiceName) -> bool {
-        self.wait_for_fences_of(service).await
+    fn wait_for_fences<'a>(&'a self, service: &'a ServiceName) -> BoxFuture<'a, bool> {
+        Box::pin(self.wait_for_fences_of(service))
     }
 
     fn with_state(&self, read: &mut dyn FnMut(&State, ReadInfo)) {
@@ -83,13 +84,15 @@ impl Cluster for Node {
         self.raft.applied()
     }
 
-    async fn propose(&self, action: Action) -> Result<Response, ClusterError> {
-        self.initialised()?;
-        // Superseded nodes may have a quorum of their own. A change there would be reported as done, and have no effect.
-        if self.superseded_at().is_some() {
-            self.refuse_if_retired()?;
-        }
-        self.commit(action).await
+    fn propose(&self, action: Action) -> BoxFuture<'_, Result<Response, ClusterError>> {
+        Box::pin(async move {
+            self.initialised()?;
+            // Superseded nodes may have a quorum of their own. A change there would be reported as done, and have no effect.
+            if self.superseded_at().is_some() {
+                self.refuse_if_retired()?;
+            }
+            self.commit(action).await
+        })
     }
 
     fn redirect_to_leader(&self) -> Result<(), ClusterError> {
@@ -143,47 +146,59 @@ impl Cluster for Node {
         self.raft.is_removed(id)
     }
 
-    async fn inspect(&self, inspection: InspectionRequest, to: mpsc::Sender<NodeAnswer>) {
-        self.inspect_everywhere(inspection, to).await;
-    }
-
-    async fn unmoved_records(&self, service: &Service) -> Vec<String> {
-        self.inspect_context.unmoved_records(service).await
-    }
-
-    async fn wildcard_answer(&self, record: &Record, wanted: &RrSet) -> Option<String> {
-        self.inspect_context.wildcard_answer(record, wanted).await
-    }
-
-    async fn test_provider(
+    fn inspect(
         &self,
-        by: Actor,
-        test: &ProviderTest,
-        progress: &TestProgress,
-    ) -> Result<ProviderTestReport, ClusterError> {
-        self.initialised()?;
-        let leader = self.local_leader().await.ok_or_else(|| self.no_leader())?;
-        Ok(leader.test_provider(by, test, progress).await?)
+        inspection: InspectionRequest,
+        to: mpsc::Sender<NodeAnswer>,
+    ) -> BoxFuture<'_, ()> {
+        Box::pin(self.inspect_everywhere(inspection, to))
     }
 
-    async fn recent_checks(&self) -> BTreeMap<NodeId, Vec<EndpointChecks>> {
-        let ask = async |member: MemberStatus| {
-            let checks = if member.id == self.raft.id() {
-                PeerHandler::recent_checks(self)
-            } else {
-                self.raft
-                    .peers()
-                    .recent_checks(member.id, &member.member)
-                    .await
-                    .ok()?
+    fn unmoved_records<'a>(&'a self, service: &'a Service) -> BoxFuture<'a, Vec<String>> {
+        Box::pin(self.inspect_context.unmoved_records(service))
+    }
+
+    fn wildcard_answer<'a>(
+        &'a self,
+        record: &'a Record,
+        wanted: &'a RrSet,
+    ) -> BoxFuture<'a, Option<String>> {
+        Box::pin(self.inspect_context.wildcard_answer(record, wanted))
+    }
+
+    fn test_provider<'a>(
+        &'a self,
+        by: Actor,
+        test: &'a ProviderTest,
+        progress: &'a TestProgress,
+    ) -> BoxFuture<'a, Result<ProviderTestReport, ClusterError>> {
+        Box::pin(async move {
+            self.initialised()?;
+            let leader = self.local_leader().await.ok_or_else(|| self.no_leader())?;
+            Ok(leader.test_provider(by, test, progress).await?)
+        })
+    }
+
+    fn recent_checks(&self) -> BoxFuture<'_, BTreeMap<NodeId, Vec<EndpointChecks>>> {
+        Box::pin(async move {
+            let ask = async |member: MemberStatus| {
+                let checks = if member.id == self.raft.id() {
+                    PeerHandler::recent_checks(self)
+                } else {
+                    self.raft
+                        .peers()
+                        .recent_checks(member.id, &member.member)
+                        .await
+                        .ok()?
+                };
+                Some((member.id, checks))
             };
-            Some((member.id, checks))
-        };
-        join_all(self.raft.status().members.into_iter().map(ask))
-            .await
-            .into_iter()
-            .flatten()
-            .collect()
+            join_all(self.raft.status().members.into_iter().map(ask))
+                .await
+                .into_iter()
+                .flatten()
+                .collect()
+        })
     }
 
     fn own_checks(&self) -> BTreeMap<EndpointId, bool> {
@@ -284,14 +299,16 @@ impl Cluster for Node {
         }
     }
 
-    async fn change_version(
+    fn change_version(
         &self,
         by: Actor,
         change: VersionChange,
-    ) -> Result<Response, ClusterError> {
-        self.initialised()?;
-        self.refuse_if_retired()?;
-        self.commit_version_change(by, change).await
+    ) -> BoxFuture<'_, Result<Response, ClusterError>> {
+        Box::pin(async move {
+            self.initialised()?;
+            self.refuse_if_retired()?;
+            self.commit_version_change(by, change).await
+        })
     }
 
     fn state_hash(&self) -> (u64, String) {
@@ -299,23 +316,25 @@ impl Cluster for Node {
         (position.map_or(0, |position| position.index), hash)
     }
 
-    async fn change_members(&self, change: MembershipChange) -> Result<(), ClusterError> {
-        if let MembershipChange::Init { members } = change {
-            return self.init(members).await;
-        }
-        self.initialised()?;
-        if let MembershipChange::Promote { id }
-        | MembershipChange::Remove { id }
-        | MembershipChange::Replace { old: id, .. }
-        | MembershipChange::Transfer { to: id, .. } = change
-            && self.raft.member(id).is_none()
-        {
-            return Err(ClusterError::NoMember(id));
-        }
-        self.raft
-            .change(change)
-            .await
-            .map_err(|error| self.member_error(error))
+    fn change_members(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move {
+            if let MembershipChange::Init { members } = change {
+                return self.init(members).await;
+            }
+            self.initialised()?;
+            if let MembershipChange::Promote { id }
+            | MembershipChange::Remove { id }
+            | MembershipChange::Replace { old: id, .. }
+            | MembershipChange::Transfer { to: id, .. } = change
+                && self.raft.member(id).is_none()
+            {
+                return Err(ClusterError::NoMember(id));
+            }
+            self.raft
+                .change(change)
+                .await
+                .map_err(|error| self.member_error(error))
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use serde_json::json;
 
 use quorate_base::process;
@@ -30,69 +30,70 @@ pub struct GuardReader {
     pub programs: PathBuf,
 }
 
-#[async_trait]
 impl Guards for GuardReader {
-    async fn check(
-        &self,
-        service: &ServiceName,
-        guard: &Guard,
-        new: &Region,
-        old: &Region,
-    ) -> GuardResult {
-        let time = guard.interval.min(LONGEST);
-        let (outcome, detail) = match &guard.source {
-            GuardSource::Json {
-                path,
-                pointer,
-                limit,
-            } => {
-                let read = async |region| self.read(region, path, pointer, time).await;
-                let (new, old) = tokio::join!(read(new), read(old));
-                let (is_good, detail) = limit.check(new, old);
-                (outcome(is_good), detail)
-            }
-            GuardSource::Action(action) => {
-                let epoch = self
-                    .raft
-                    .with_state(|state| Some(state.services().get(service)?.newest_epoch().next()));
-                let call = ActionCall {
-                    action: action.clone(),
-                    is_run: false,
-                    service: service.clone(),
-                    phase: "guard",
-                    step: guard.name.to_string(),
-                    from: old.name.clone(),
-                    to: new.name.clone(),
-                    epoch: epoch.unwrap_or_default(),
-                    cause: "rollout".to_owned(),
-                    is_planned: true,
-                    timeout: time,
-                };
-                let answer = self.actions.check(call).await;
-                (answer.outcome, answer.detail)
-            }
-            GuardSource::Program => {
-                let program = self.programs.join(guard.name.as_str());
-                let question =
-                    json!({ "service": service, "region": new.name, "old_region": old.name });
-                match process::run(&program, &[], time, &question.to_string()).await {
-                    Ok(ended) => {
-                        let is_good = ended
-                            .code
-                            .filter(|code| matches!(code, 0 | 1))
-                            .map(|code| code == 0);
-                        (outcome(is_good), ended.describe(&program))
-                    }
-                    Err(error) => (RuleOutcome::Unknown, error.to_string()),
+    fn check<'a>(
+        &'a self,
+        service: &'a ServiceName,
+        guard: &'a Guard,
+        new: &'a Region,
+        old: &'a Region,
+    ) -> BoxFuture<'a, GuardResult> {
+        Box::pin(async move {
+            let time = guard.interval.min(LONGEST);
+            let (outcome, detail) = match &guard.source {
+                GuardSource::Json {
+                    path,
+                    pointer,
+                    limit,
+                } => {
+                    let read = async |region| self.read(region, path, pointer, time).await;
+                    let (new, old) = tokio::join!(read(new), read(old));
+                    let (is_good, detail) = limit.check(new, old);
+                    (outcome(is_good), detail)
                 }
+                GuardSource::Action(action) => {
+                    let epoch = self.raft.with_state(|state| {
+                        Some(state.services().get(service)?.newest_epoch().next())
+                    });
+                    let call = ActionCall {
+                        action: action.clone(),
+                        is_run: false,
+                        service: service.clone(),
+                        phase: "guard",
+                        step: guard.name.to_string(),
+                        from: old.name.clone(),
+                        to: new.name.clone(),
+                        epoch: epoch.unwrap_or_default(),
+                        cause: "rollout".to_owned(),
+                        is_planned: true,
+                        timeout: time,
+                    };
+                    let answer = self.actions.check(call).await;
+                    (answer.outcome, answer.detail)
+                }
+                GuardSource::Program => {
+                    let program = self.programs.join(guard.name.as_str());
+                    let question =
+                        json!({ "service": service, "region": new.name, "old_region": old.name });
+                    match process::run(&program, &[], time, &question.to_string()).await {
+                        Ok(ended) => {
+                            let is_good = ended
+                                .code
+                                .filter(|code| matches!(code, 0 | 1))
+                                .map(|code| code == 0);
+                            (outcome(is_good), ended.describe(&program))
+                        }
+                        Err(error) => (RuleOutcome::Unknown, error.to_string()),
+                    }
+                }
+            };
+            GuardResult {
+                guard: guard.name.clone(),
+                site: self.site.clone(),
+                outcome,
+                detail,
             }
-        };
-        GuardResult {
-            guard: guard.name.clone(),
-            site: self.site.clone(),
-            outcome,
-            detail,
-        }
+        })
     }
 }
 

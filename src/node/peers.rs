@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -171,33 +171,36 @@ impl Node {
     }
 }
 
-#[async_trait]
 impl PeerHandler for Node {
-    async fn report(&self, _: NodeId, report: Report) -> Result<ReportAnswer, Status> {
-        let received = Instant::now();
-        let leader = self.local_leader().await.ok_or_else(not_leading)?;
-        let reply = self
-            .log_report(&leader, report, received)
-            .await
-            .map_err(|LeadershipLost| not_leading())?;
-        Ok(ReportAnswer {
-            needs_full: reply.needs_full.is_some(),
-            last_seq: reply.needs_full.unwrap_or_default(),
+    fn report(&self, _: NodeId, report: Report) -> BoxFuture<'_, Result<ReportAnswer, Status>> {
+        Box::pin(async move {
+            let received = Instant::now();
+            let leader = self.local_leader().await.ok_or_else(not_leading)?;
+            let reply = self
+                .log_report(&leader, report, received)
+                .await
+                .map_err(|LeadershipLost| not_leading())?;
+            Ok(ReportAnswer {
+                needs_full: reply.needs_full.is_some(),
+                last_seq: reply.needs_full.unwrap_or_default(),
+            })
         })
     }
 
-    async fn inspect(&self, from: NodeId, request: Bytes) -> Result<Bytes, Status> {
-        // Without a leader every node may ask, because an operator wants to know why there is none.
-        if let Some((leader, _)) = self
-            .raft
-            .live_leader()
-            .filter(|(leader, _)| *leader != from)
-        {
-            let why = format!("node {from} may not ask for an inspection: node {leader} leads");
-            return Err(Status::permission_denied(why));
-        }
-        debug!(from, "a peer requests an inspection");
-        self.inspect_for_peer(request).await
+    fn inspect(&self, from: NodeId, request: Bytes) -> BoxFuture<'_, Result<Bytes, Status>> {
+        Box::pin(async move {
+            // Without a leader every node may ask, because an operator wants to know why there is none.
+            if let Some((leader, _)) = self
+                .raft
+                .live_leader()
+                .filter(|(leader, _)| *leader != from)
+            {
+                let why = format!("node {from} may not ask for an inspection: node {leader} leads");
+                return Err(Status::permission_denied(why));
+            }
+            debug!(from, "a peer requests an inspection");
+            self.inspect_for_peer(request).await
+        })
     }
 
     fn channels(&self) -> Vec<pb::Channel> {
@@ -205,21 +208,23 @@ impl PeerHandler for Node {
         channels.map(ChannelId::into_proto).collect()
     }
 
-    async fn send_notices(
+    fn send_notices(
         &self,
         from: NodeId,
         request: pb::SendNoticesRequest,
-    ) -> Result<u64, Status> {
-        // A call of the dead man's switch says that the cluster has a leader.
-        if self
-            .raft
-            .live_leader()
-            .is_none_or(|(leader, _)| leader != from)
-        {
-            let why = format!("node {from} does not lead, so it may not have notices sent");
-            return Err(Status::permission_denied(why));
-        }
-        self.send_for_leader(request).await
+    ) -> BoxFuture<'_, Result<u64, Status>> {
+        Box::pin(async move {
+            // A call of the dead man's switch says that the cluster has a leader.
+            if self
+                .raft
+                .live_leader()
+                .is_none_or(|(leader, _)| leader != from)
+            {
+                let why = format!("node {from} does not lead, so it may not have notices sent");
+                return Err(Status::permission_denied(why));
+            }
+            self.send_for_leader(request).await
+        })
     }
 
     fn recent_checks(&self) -> Vec<pb::EndpointChecks> {
@@ -237,11 +242,13 @@ impl PeerHandler for Node {
             .collect()
     }
 
-    async fn read_index(&self, _: NodeId) -> Result<Position, Status> {
-        let confirmed = self.raft.confirm().await.map_err(|_| not_leading())?;
-        Ok(Position {
-            term: confirmed.term,
-            index: confirmed.index,
+    fn read_index(&self, _: NodeId) -> BoxFuture<'_, Result<Position, Status>> {
+        Box::pin(async move {
+            let confirmed = self.raft.confirm().await.map_err(|_| not_leading())?;
+            Ok(Position {
+                term: confirmed.term,
+                index: confirmed.index,
+            })
         })
     }
 }

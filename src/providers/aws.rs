@@ -4,6 +4,7 @@ use std::{error::Error, future::Future, time::Duration};
 
 use aws_smithy_runtime_api::{client::result::SdkError, http::Response};
 use aws_smithy_types::error::metadata::ProvideErrorMetadata;
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::budget::{Budget, SHORT_PAUSE};
@@ -44,6 +45,8 @@ const SERVICE_FAILED: [&str; 3] = [
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
+type SdkAnswer<T, E> = Result<T, SdkError<E, Response>>;
+
 /// A service of AWS, and what it alone knows about its errors.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Service {
@@ -55,18 +58,22 @@ pub(super) struct Service {
 
 impl Service {
     /// Sends a call, which `budget` pays. `name` is its name in AWS's API and in policies.
-    pub(super) async fn call<T, E>(
-        &self,
-        budget: &Budget,
-        name: &str,
+    pub(super) fn call<'a, T: 'a, E>(
+        &'a self,
+        budget: &'a Budget,
+        name: &'a str,
         kind: CallKind,
-        sent: impl Future<Output = Result<T, SdkError<E, Response>>>,
-    ) -> Result<T>
+        sent: impl Future<Output = SdkAnswer<T, E>> + Send + 'a,
+    ) -> BoxFuture<'a, Result<T>>
     where
         E: ProvideErrorMetadata + Error + 'static,
     {
-        let answer = paid(budget, sent).await?;
-        answer.map_err(|error| self.error(&error, name, kind))
+        let answer = paid(budget, sent);
+        Box::pin(async move {
+            answer
+                .await?
+                .map_err(|error| self.error(&error, name, kind))
+        })
     }
 
     /// The meaning of a failed call for the record. `call` is its name in AWS's API and in policies.
@@ -200,17 +207,20 @@ pub(super) fn is_throttled<E: ProvideErrorMetadata>(error: &SdkError<E, Response
 }
 
 /// Sends a call when the budget allows it. If AWS asks for a pause, all calls of the account make it.
-pub(super) async fn paid<T, E: ProvideErrorMetadata>(
-    budget: &Budget,
-    sent: impl Future<Output = Result<T, SdkError<E, Response>>>,
-) -> Result<Result<T, SdkError<E, Response>>> {
-    let sent = Box::pin(sent);
-    budget.spend().await?;
-    let answer = sent.await;
-    if let Some(throttled) = answer.as_ref().err().and_then(throttled) {
-        budget.pause(throttled.retry_after.unwrap_or(SHORT_PAUSE));
-    }
-    Ok(answer)
+///
+/// The box hides the SDK's future. The compiler would prove it `Send` again in each method of a provider.
+pub(super) fn paid<'a, T, E: ProvideErrorMetadata>(
+    budget: &'a Budget,
+    sent: impl Future<Output = SdkAnswer<T, E>> + Send + 'a,
+) -> BoxFuture<'a, Result<SdkAnswer<T, E>>> {
+    Box::pin(async move {
+        budget.spend().await?;
+        let answer = sent.await;
+        if let Some(throttled) = answer.as_ref().err().and_then(throttled) {
+            budget.pause(throttled.retry_after.unwrap_or(SHORT_PAUSE));
+        }
+        Ok(answer)
+    })
 }
 
 /// What to do about the codes for credentials, which all services share.

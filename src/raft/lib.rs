@@ -448,10 +448,10 @@ impl Raft {
     }
 
     /// The service for this node's peer listener, which must require client certificates.
-    pub fn peer_service<H: PeerHandler>(
+    pub fn peer_service(
         &self,
-        handler: Arc<H>,
-    ) -> PeerServiceServer<impl PeerService + use<H>> {
+        handler: Arc<dyn PeerHandler>,
+    ) -> PeerServiceServer<impl PeerService + use<>> {
         PeerServer::service(self.clone(), handler)
     }
 

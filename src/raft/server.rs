@@ -8,6 +8,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
@@ -34,17 +35,18 @@ const QUICK_BYTES: usize = 16 * 1024;
 const REPORT_STEP: u64 = 1 << 32;
 
 /// Handles the calls of peers that are not consensus. The caller's certificate and membership are checked already.
-#[async_trait]
 pub trait PeerHandler: Send + Sync + 'static {
     /// Handles a report of the node `from`, about itself.
-    async fn report(&self, from: NodeId, report: Report) -> Result<ReportAnswer, Status>;
+    fn report(&self, from: NodeId, report: Report) -> BoxFuture<'_, Result<ReportAnswer, Status>>;
     /// Returns the read index, confirmed by a quorum.
-    async fn read_index(&self, from: NodeId) -> Result<Position, Status>;
+    fn read_index(&self, from: NodeId) -> BoxFuture<'_, Result<Position, Status>>;
     /// Runs an inspection, which changes nothing. Request and result are CBOR.
-    async fn inspect(&self, _: NodeId, _: Bytes) -> Result<Bytes, Status> {
-        Err(Status::unimplemented(
-            "this node does not support inspections",
-        ))
+    fn inspect(&self, _: NodeId, _: Bytes) -> BoxFuture<'_, Result<Bytes, Status>> {
+        Box::pin(async move {
+            Err(Status::unimplemented(
+                "this node does not support inspections",
+            ))
+        })
     }
     /// Returns this node's last checks.
     fn recent_checks(&self) -> Vec<pb::EndpointChecks> {
@@ -55,20 +57,24 @@ pub trait PeerHandler: Send + Sync + 'static {
         vec![]
     }
     /// Sends a channel its next notices. Returns the index of the last one that the channel is done with.
-    async fn send_notices(&self, _: NodeId, _: pb::SendNoticesRequest) -> Result<u64, Status> {
-        Err(Status::unimplemented("this node has no channels"))
+    fn send_notices(
+        &self,
+        _: NodeId,
+        _: pb::SendNoticesRequest,
+    ) -> BoxFuture<'_, Result<u64, Status>> {
+        Box::pin(async move { Err(Status::unimplemented("this node has no channels")) })
     }
 }
 
 /// The gRPC service.
-pub(crate) struct PeerServer<H> {
+pub(crate) struct PeerServer {
     raft: Raft,
-    handler: Arc<H>,
+    handler: Arc<dyn PeerHandler>,
     installer: Installer,
 }
 
-impl<H: PeerHandler> PeerServer<H> {
-    pub(crate) fn service(raft: Raft, handler: Arc<H>) -> PeerServiceServer<Self> {
+impl PeerServer {
+    pub(crate) fn service(raft: Raft, handler: Arc<dyn PeerHandler>) -> PeerServiceServer<Self> {
         PeerServiceServer::new(Self {
             raft,
             handler,
@@ -138,7 +144,7 @@ fn stopped(error: impl std::fmt::Display) -> Status {
 }
 
 #[async_trait]
-impl<H: PeerHandler> PeerService for PeerServer<H> {
+impl PeerService for PeerServer {
     type StreamAppendStream = Messages<pb::AppendEntriesResponse>;
 
     async fn stream_append(

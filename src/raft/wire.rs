@@ -19,6 +19,8 @@ use super::types::{
 use quorate_core::{Command, StoreMark};
 use quorate_proto::raft as pb;
 use quorate_stored::bounded::read_cbor;
+use quorate_stored::cbor;
+pub(crate) use quorate_stored::cbor::encode as to_cbor;
 use quorate_stored::upgrade::{NewerFormat, is_earlier_command};
 
 /// openraft's answer to one `AppendEntries` request of a stream.
@@ -44,13 +46,6 @@ fn invalid(field: &'static str, why: impl std::fmt::Display) -> WireError {
     }
 }
 
-/// Encodes a value as CBOR (RFC 8949), with field names, so that newer versions may add fields.
-pub(crate) fn to_cbor(value: &impl Serialize) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    write_cbor(value, &mut bytes);
-    bytes
-}
-
 /// SHA-256 over a value's CBOR, in hex. The CBOR is never in memory as a whole.
 pub(crate) fn cbor_hash(value: &impl Serialize) -> String {
     struct Hash(Sha256);
@@ -64,13 +59,8 @@ pub(crate) fn cbor_hash(value: &impl Serialize) -> String {
         }
     }
     let mut hash = Hash(Sha256::new());
-    write_cbor(value, io::BufWriter::new(&mut hash));
+    cbor::write(value, &mut hash).expect("hashing never fails, and the core's types serialise");
     hex::encode(hash.0.finalize())
-}
-
-fn write_cbor(value: &impl Serialize, memory: impl io::Write) {
-    // Writing to memory never fails, and the core's types never refuse to be serialised.
-    ciborium::into_writer(value, memory).expect("the core's types serialise");
 }
 
 impl From<Command> for LoggedCommand {

@@ -1,11 +1,10 @@
 //! Writes a large value as CBOR, without having its bytes in memory.
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 
 use serde::Serialize;
 
-/// How many bytes are written at once.
-const BUFFER: usize = 64 * 1024;
+use crate::cbor;
 
 /// What the header of a frame must say about its content.
 #[derive(Default)]
@@ -49,17 +48,10 @@ impl Write for Counting<'_> {
 
 pub fn write_cbor(value: &impl Serialize, out: &mut dyn Write) -> io::Result<Written> {
     let mut written = Written::default();
-    let mut buffered = BufWriter::with_capacity(
-        BUFFER,
-        Counting {
-            out,
-            written: &mut written,
-        },
-    );
-    ciborium::into_writer(value, &mut buffered).map_err(|error| match error {
-        ciborium::ser::Error::Io(error) => error,
-        ciborium::ser::Error::Value(why) => io::Error::other(why),
-    })?;
-    buffered.into_inner()?;
+    let mut counting = Counting {
+        out,
+        written: &mut written,
+    };
+    cbor::write(value, &mut counting)?;
     Ok(written)
 }

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use quorate::api::connections::Limits;
 use quorate::api::grpc::{self, Cluster, ClusterError, Consistency, ReadInfo};
 use quorate::core::{
@@ -327,10 +327,9 @@ impl Fake {
     }
 }
 
-#[async_trait]
 impl Cluster for Fake {
-    async fn catch_up(&self, _: Consistency) -> Result<(), ClusterError> {
-        self.failing()
+    fn catch_up(&self, _: Consistency) -> BoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move { self.failing() })
     }
 
     fn with_state(&self, look: &mut dyn FnMut(&State, ReadInfo)) {
@@ -362,54 +361,64 @@ impl Cluster for Fake {
         self.applied.subscribe()
     }
 
-    async fn propose(&self, action: Action) -> Result<Response, ClusterError> {
-        if self.hangs.load(Ordering::Relaxed) {
-            std::future::pending::<()>().await;
-        }
-        if let Action::Audited { action, .. } = &action
-            && let Action::ApplyService { service, .. } = &**action
-            && self.lost_file.lock().unwrap().as_deref() == Some(service.name.as_str())
-        {
-            return Err(ClusterError::OutcomeUnknown);
-        }
-        self.failing().map(|()| self.apply(action))
+    fn propose(&self, action: Action) -> BoxFuture<'_, Result<Response, ClusterError>> {
+        Box::pin(async move {
+            if self.hangs.load(Ordering::Relaxed) {
+                std::future::pending::<()>().await;
+            }
+            if let Action::Audited { action, .. } = &action
+                && let Action::ApplyService { service, .. } = &**action
+                && self.lost_file.lock().unwrap().as_deref() == Some(service.name.as_str())
+            {
+                return Err(ClusterError::OutcomeUnknown);
+            }
+            self.failing().map(|()| self.apply(action))
+        })
     }
 
     fn allows_batches(&self, _: &quorate::core::Service) -> bool {
         !self.is_metered.load(Ordering::Relaxed)
     }
 
-    async fn inspect(&self, request: InspectionRequest, to: mpsc::Sender<NodeAnswer>) {
-        let is_preview = !request.new_probes.is_empty() || !request.new_records.is_empty();
-        let answers = if is_preview {
-            self.preview(&request)
-        } else {
-            self.answers.lock().unwrap().clone()
-        };
-        for answer in answers {
-            to.send(answer).await.unwrap();
-        }
+    fn inspect(
+        &self,
+        request: InspectionRequest,
+        to: mpsc::Sender<NodeAnswer>,
+    ) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let is_preview = !request.new_probes.is_empty() || !request.new_records.is_empty();
+            let answers = if is_preview {
+                self.preview(&request)
+            } else {
+                self.answers.lock().unwrap().clone()
+            };
+            for answer in answers {
+                to.send(answer).await.unwrap();
+            }
+        })
     }
 
-    async fn recent_checks(&self) -> BTreeMap<NodeId, Vec<EndpointChecks>> {
-        let state = self.state.lock().unwrap();
-        let check = |passes: bool, i: u32| Check {
-            passed: passes || i < 15,
-            took_ms: 20 + i * 7 % 30,
-        };
-        let own = self.own_checks();
-        let checks = |(endpoint, run): (&EndpointId, &LoggedRun)| {
-            let passes = run.outcome == Outcome::Pass && own.get(endpoint) != Some(&false);
-            EndpointChecks {
-                endpoint: endpoint.0,
-                checks: (0..20).map(|i| check(passes, i)).collect(),
-            }
-        };
-        let nodes = state.observations().iter();
-        nodes
-            .filter(|(node, _)| **node == 1 || !self.is_alone.load(Ordering::Relaxed))
-            .map(|(node, observations)| (*node, observations.runs.iter().map(checks).collect()))
-            .collect()
+    fn recent_checks(&self) -> BoxFuture<'_, BTreeMap<NodeId, Vec<EndpointChecks>>> {
+        Box::pin(async move {
+            let state = self.state.lock().unwrap();
+            let check = |passes: bool, i: u32| Check {
+                passed: passes || i < 15,
+                took_ms: 20 + i * 7 % 30,
+            };
+            let own = self.own_checks();
+            let checks = |(endpoint, run): (&EndpointId, &LoggedRun)| {
+                let passes = run.outcome == Outcome::Pass && own.get(endpoint) != Some(&false);
+                EndpointChecks {
+                    endpoint: endpoint.0,
+                    checks: (0..20).map(|i| check(passes, i)).collect(),
+                }
+            };
+            let nodes = state.observations().iter();
+            nodes
+                .filter(|(node, _)| **node == 1 || !self.is_alone.load(Ordering::Relaxed))
+                .map(|(node, observations)| (*node, observations.runs.iter().map(checks).collect()))
+                .collect()
+        })
     }
 
     fn own_checks(&self) -> BTreeMap<EndpointId, bool> {
@@ -420,12 +429,12 @@ impl Cluster for Fake {
         Bytes::from_static(b"half a backup")
     }
 
-    async fn change_version(
+    fn change_version(
         &self,
         _: quorate::core::Actor,
         _: grpc::VersionChange,
-    ) -> Result<Response, ClusterError> {
-        Ok(Response::Unchanged)
+    ) -> BoxFuture<'_, Result<Response, ClusterError>> {
+        Box::pin(async move { Ok(Response::Unchanged) })
     }
 
     fn membership(&self) -> v1::ListMembersResponse {
@@ -497,28 +506,30 @@ impl Cluster for Fake {
         (7, "00ff".into())
     }
 
-    async fn change_members(&self, change: MembershipChange) -> Result<(), ClusterError> {
-        self.failing()?;
-        let mut members = self.members.lock().unwrap();
-        match change {
-            MembershipChange::Add { id, site, address } => members.push((id, site, address)),
-            MembershipChange::Promote { id } if !members.iter().any(|of| of.0 == id) => {
-                return Err(ClusterError::NoMember(id));
+    fn change_members(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move {
+            self.failing()?;
+            let mut members = self.members.lock().unwrap();
+            match change {
+                MembershipChange::Add { id, site, address } => members.push((id, site, address)),
+                MembershipChange::Promote { id } if !members.iter().any(|of| of.0 == id) => {
+                    return Err(ClusterError::NoMember(id));
+                }
+                MembershipChange::Remove { id } => members.retain(|of| of.0 != id),
+                MembershipChange::Replace {
+                    old,
+                    id,
+                    site,
+                    address,
+                } => {
+                    members.retain(|of| of.0 != old);
+                    members.push((id, site, address));
+                }
+                MembershipChange::Init { members: formed } => *members = formed,
+                MembershipChange::Promote { .. } | MembershipChange::Transfer { .. } => {}
             }
-            MembershipChange::Remove { id } => members.retain(|of| of.0 != id),
-            MembershipChange::Replace {
-                old,
-                id,
-                site,
-                address,
-            } => {
-                members.retain(|of| of.0 != old);
-                members.push((id, site, address));
-            }
-            MembershipChange::Init { members: formed } => *members = formed,
-            MembershipChange::Promote { .. } | MembershipChange::Transfer { .. } => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

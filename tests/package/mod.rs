@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use crate::common::locks::lock;
-
 /// Servers and tools of the system live where an unprivileged PATH may not look.
 fn path() -> String {
     std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin"
@@ -16,22 +14,10 @@ fn path() -> String {
 /// The directory with a package of this build's programs. Packing takes no compiler, but a while, so all tests share it.
 pub fn packages() -> &'static Path {
     static PACKAGES: OnceLock<PathBuf> = OnceLock::new();
-    PACKAGES.get_or_init(|| {
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("package");
-        let _lock = lock("package");
-        // Under cargo-nextest, only the first process of a run packs. A second one would delete files that tests are using.
-        let run = std::env::var("NEXTEST_RUN_ID").ok();
-        let mark = directory.join("run");
-        let is_packed = run.is_some() && fs::read_to_string(&mark).ok() == run;
-        if !is_packed {
-            build(&directory);
-            fs::write(mark, run.unwrap_or_default()).unwrap();
-        }
-        directory.join("packages")
-    })
+    PACKAGES.get_or_init(|| build(&Path::new(env!("CARGO_TARGET_TMPDIR")).join("package")))
 }
 
-fn build(directory: &Path) {
+fn build(directory: &Path) -> PathBuf {
     let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut command = Command::new(root.join("deploy/package"));
@@ -46,6 +32,7 @@ fn build(directory: &Path) {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
+    directory.join("packages")
 }
 
 /// Runs `life.sh` in a fresh Debian, in a way that `run` knows.

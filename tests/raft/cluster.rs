@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use quorate::api::connections::{Limits, verified};
 use quorate::core::{Action, Command, LogTime, NodeId, Position, Report};
 use quorate::raft::{Member, Options, PeerHandler, Raft, ReportAnswer, create_store};
@@ -35,27 +35,30 @@ pub struct Handler {
     pub reports: Mutex<Vec<Report>>,
 }
 
-#[async_trait]
 impl PeerHandler for Handler {
-    async fn report(&self, from: NodeId, report: Report) -> Result<ReportAnswer, Status> {
-        assert_eq!(from, report.node);
-        let answer = ReportAnswer {
-            needs_full: report.base.is_some(),
-            last_seq: report.seq,
-        };
-        self.reports.lock().unwrap().push(report);
-        Ok(answer)
+    fn report(&self, from: NodeId, report: Report) -> BoxFuture<'_, Result<ReportAnswer, Status>> {
+        Box::pin(async move {
+            assert_eq!(from, report.node);
+            let answer = ReportAnswer {
+                needs_full: report.base.is_some(),
+                last_seq: report.seq,
+            };
+            self.reports.lock().unwrap().push(report);
+            Ok(answer)
+        })
     }
 
-    async fn read_index(&self, _: NodeId) -> Result<Position, Status> {
-        let confirmed = self
-            .raft
-            .confirm()
-            .await
-            .map_err(|e| Status::failed_precondition(e.to_string()))?;
-        Ok(Position {
-            term: confirmed.term,
-            index: confirmed.index,
+    fn read_index(&self, _: NodeId) -> BoxFuture<'_, Result<Position, Status>> {
+        Box::pin(async move {
+            let confirmed = self
+                .raft
+                .confirm()
+                .await
+                .map_err(|e| Status::failed_precondition(e.to_string()))?;
+            Ok(Position {
+                term: confirmed.term,
+                index: confirmed.index,
+            })
         })
     }
 }

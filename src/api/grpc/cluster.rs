@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 
 use super::Standing;
@@ -90,11 +90,12 @@ pub enum VersionChange {
 }
 
 /// The cluster, from one node. Every call ends within a bounded time, whatever the peers do.
-#[async_trait]
+///
+/// It returns boxes itself. With `#[async_trait]`, the compiler would prove a whole node `Send` again for each shape of method.
 pub trait Cluster: Send + Sync + 'static {
     /// Waits until this node's state is as new as `consistency` asks for: for [`Consistency::Linearizable`] until the
     /// leader's read index is applied (`ReadIndex`). A retired node always fails.
-    async fn catch_up(&self, consistency: Consistency) -> Result<(), ClusterError>;
+    fn catch_up(&self, consistency: Consistency) -> BoxFuture<'_, Result<(), ClusterError>>;
 
     /// Whether this node can speak for the cluster. Do not call it from within [`Self::with_state`].
     fn standing(&self) -> Standing {
@@ -102,8 +103,8 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Waits until this node has looked at the service's fences, which may retire it. Returns `false` if that takes long.
-    async fn wait_for_fences(&self, _: &ServiceName) -> bool {
-        true
+    fn wait_for_fences<'a>(&'a self, _: &'a ServiceName) -> BoxFuture<'a, bool> {
+        Box::pin(async move { true })
     }
 
     /// Calls `look` with the applied state. The state is locked meanwhile, so `look` copies what it needs and returns.
@@ -118,7 +119,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// # Errors
     /// [`ClusterError::NotInitialised`], [`ClusterError::Unavailable`] (not proposed), [`ClusterError::OutcomeUnknown`].
     /// A refusal by the state is not an error here but [`Response::Refused`].
-    async fn propose(&self, action: Action) -> Result<Response, ClusterError>;
+    fn propose(&self, action: Action) -> BoxFuture<'_, Result<Response, ClusterError>>;
 
     /// Fails and names the leader, if another node leads. While there is a leader, only it may ask other nodes for an inspection.
     fn redirect_to_leader(&self) -> Result<(), ClusterError> {
@@ -170,31 +171,39 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// Asks every member to inspect something without changing it, and sends each answer to the channel. Ends within
     /// [`inspect::INSPECTION_TIMEOUT`](quorate_inspect::INSPECTION_TIMEOUT), or when the receiver is dropped.
-    async fn inspect(&self, _: InspectionRequest, _: mpsc::Sender<NodeAnswer>) {}
+    fn inspect(&self, _: InspectionRequest, _: mpsc::Sender<NodeAnswer>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {})
+    }
 
     /// Warnings about A and AAAA records at the service's names that it does not move. This node alone reads them.
-    async fn unmoved_records(&self, _: &Service) -> Vec<String> {
-        vec![]
+    fn unmoved_records<'a>(&'a self, _: &'a Service) -> BoxFuture<'a, Vec<String>> {
+        Box::pin(async move { vec![] })
     }
 
     /// What a wildcard answers for a record that does not exist, in words, if these are other values than `wanted`.
-    async fn wildcard_answer(&self, _: &Record, _wanted: &RrSet) -> Option<String> {
-        None
+    fn wildcard_answer<'a>(
+        &'a self,
+        _: &'a Record,
+        _wanted: &'a RrSet,
+    ) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move { None })
     }
 
     /// Tests a provider on a scratch name, if this node leads. The caller must not drop the future.
-    async fn test_provider(
-        &self,
+    fn test_provider<'a>(
+        &'a self,
         _: Actor,
-        test: &ProviderTest,
-        _: &TestProgress,
-    ) -> Result<ProviderTestReport, ClusterError> {
-        Err(ProviderTestError::NoProvider(test.record.provider.clone()).into())
+        test: &'a ProviderTest,
+        _: &'a TestProgress,
+    ) -> BoxFuture<'a, Result<ProviderTestReport, ClusterError>> {
+        Box::pin(
+            async move { Err(ProviderTestError::NoProvider(test.record.provider.clone()).into()) },
+        )
     }
 
     /// The last checks of every member that answers, by its id.
-    async fn recent_checks(&self) -> BTreeMap<NodeId, Vec<EndpointChecks>> {
-        BTreeMap::new()
+    fn recent_checks(&self) -> BoxFuture<'_, BTreeMap<NodeId, Vec<EndpointChecks>>> {
+        Box::pin(async move { BTreeMap::new() })
     }
 
     /// Whether this node's own last check of each endpoint passed. It needs no quorum.
@@ -227,14 +236,14 @@ pub trait Cluster: Send + Sync + 'static {
     fn state_hash(&self) -> (u64, String);
 
     /// Takes or holds off the cluster version. Only the leader can.
-    async fn change_version(
+    fn change_version(
         &self,
         by: Actor,
         change: VersionChange,
-    ) -> Result<Response, ClusterError>;
+    ) -> BoxFuture<'_, Result<Response, ClusterError>>;
 
     /// Changes the membership, and waits until that is done. Only the leader can, but any node forms a new cluster.
-    async fn change_members(&self, change: MembershipChange) -> Result<(), ClusterError>;
+    fn change_members(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), ClusterError>>;
 }
 
 impl dyn Cluster {

@@ -200,9 +200,7 @@ mod tests {
     use std::iter::empty;
 
     use metrics::{counter, describe_counter, gauge, histogram, with_local_recorder};
-    use metrics_exporter_prometheus::PrometheusBuilder;
 
-    use super::super::durations::BUCKETS;
     use super::*;
 
     fn render(counters: &Counters) -> String {
@@ -212,33 +210,45 @@ mod tests {
             .collect()
     }
 
-    fn sorted(text: &str) -> Vec<&str> {
-        let mut lines: Vec<_> = text.lines().collect();
-        lines.sort_unstable();
-        lines
-    }
-
     #[test]
-    fn the_text_is_that_of_the_usual_exporter() {
-        let count = || {
-            describe_counter!("calls_total", "All \"calls\"");
+    fn the_text_has_the_format_of_prometheus() {
+        let counters = Counters::default();
+        with_local_recorder(&counters, || {
+            describe_counter!("calls_total", "All \"calls\"\\\n");
             describe_counter!("unused_total", "Nothing");
-            counter!("calls_total", "who" => "a\"b\\c\n", "how" => "").increment(3);
+            counter!("calls_total", "who" => "a\"b\\\\c\n", "how" => "").increment(3);
             gauge!("free_bytes").set(1e12);
             for seconds in [0.0, 0.25, 0.375, 60.0, 61.0] {
-                histogram!("plain_seconds").record(seconds);
-                histogram!("probe_seconds", "service" => "app", "region" => "eu").record(seconds);
+                histogram!("probe_seconds", "region" => "eu").record(seconds);
             }
-        };
-        let [ends @ .., _] = BUCKETS.map(|(end, _)| end);
-        let usual = PrometheusBuilder::new()
-            .set_buckets(&ends)
-            .unwrap()
-            .build_recorder();
-        let own = Counters::default();
-        with_local_recorder(&usual, count);
-        with_local_recorder(&own, count);
-        assert_eq!(sorted(&render(&own)), sorted(&usual.handle().render()));
+        });
+        let expected = r#"# HELP calls_total All "calls"\\\n
+# TYPE calls_total counter
+calls_total{who="a\"b\\\\c\n",how=""} 3
+
+# TYPE free_bytes gauge
+free_bytes 1000000000000
+
+# TYPE probe_seconds histogram
+probe_seconds_bucket{region="eu",le="0.005"} 1
+probe_seconds_bucket{region="eu",le="0.01"} 1
+probe_seconds_bucket{region="eu",le="0.025"} 1
+probe_seconds_bucket{region="eu",le="0.05"} 1
+probe_seconds_bucket{region="eu",le="0.1"} 1
+probe_seconds_bucket{region="eu",le="0.25"} 2
+probe_seconds_bucket{region="eu",le="0.5"} 3
+probe_seconds_bucket{region="eu",le="1"} 3
+probe_seconds_bucket{region="eu",le="2.5"} 3
+probe_seconds_bucket{region="eu",le="5"} 3
+probe_seconds_bucket{region="eu",le="10"} 3
+probe_seconds_bucket{region="eu",le="30"} 3
+probe_seconds_bucket{region="eu",le="60"} 4
+probe_seconds_bucket{region="eu",le="+Inf"} 5
+probe_seconds_sum{region="eu"} 121.625
+probe_seconds_count{region="eu"} 5
+
+"#;
+        assert_eq!(render(&counters), expected);
     }
 
     #[test]

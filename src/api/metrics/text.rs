@@ -2,17 +2,14 @@
 
 use std::fmt::{Display, Write as _};
 
-use metrics_exporter_prometheus::formatting::{
-    sanitize_label_value, write_help_line, write_type_line,
-};
-
 /// The lines above the series of a metric.
 pub(super) fn head(name: &str, kind: &str, help: Option<&str>) -> String {
     let mut text = String::new();
     if let Some(help) = help {
-        write_help_line(&mut text, name, None, None, help);
+        let help = help.replace('\\', r"\\").replace('\n', r"\n");
+        let _ = writeln!(text, "# HELP {name} {help}");
     }
-    write_type_line(&mut text, name, None, None, kind);
+    let _ = writeln!(text, "# TYPE {name} {kind}");
     text
 }
 
@@ -21,7 +18,16 @@ pub(super) fn labels<'l>(labels: impl IntoIterator<Item = (&'l str, &'l str)>) -
     let mut text = String::with_capacity(64);
     for (key, value) in labels {
         let comma = if text.is_empty() { "" } else { "," };
-        text.extend([comma, key, "=\"", &sanitize_label_value(value), "\""]);
+        text.extend([comma, key, "=\""]);
+        for character in value.chars() {
+            match character {
+                '\\' => text.push_str(r"\\"),
+                '"' => text.push_str("\\\""),
+                '\n' => text.push_str(r"\n"),
+                other => text.push(other),
+            }
+        }
+        text.push('"');
     }
     text
 }

@@ -1,6 +1,7 @@
 //! A rollout through the leader: the guard looks, the log decides, and the provider gets one write.
 
 use super::*;
+use futures::future::BoxFuture;
 use quorate_core::{
     EndpointId, Guard, GuardResult, GuardSource, Region, RolloutChange, RolloutPlan, RuleOutcome,
     Run,
@@ -11,40 +12,47 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// Passes until the new region has a quarter of the traffic, then fails.
 pub struct ErrorsAt25(pub Option<Arc<TestProvider>>, pub Mutex<Option<Instant>>);
 
-#[async_trait]
 impl Guards for ErrorsAt25 {
-    async fn check(&self, _: &ServiceName, guard: &Guard, new: &Region, _: &Region) -> GuardResult {
-        assert_eq!(new.name.as_str(), "us");
-        if guard.name.as_str() == "slow" {
-            tokio::time::sleep(3 * INTERVAL).await;
-            let (outcome, detail) = (RuleOutcome::Pass, String::new());
-            return GuardResult {
+    fn check<'a>(
+        &'a self,
+        _: &'a ServiceName,
+        guard: &'a Guard,
+        new: &'a Region,
+        _: &'a Region,
+    ) -> BoxFuture<'a, GuardResult> {
+        Box::pin(async move {
+            assert_eq!(new.name.as_str(), "us");
+            if guard.name.as_str() == "slow" {
+                tokio::time::sleep(3 * INTERVAL).await;
+                let (outcome, detail) = (RuleOutcome::Pass, String::new());
+                return GuardResult {
+                    guard: guard.name.clone(),
+                    site: "a".parse().unwrap(),
+                    outcome,
+                    detail,
+                };
+            }
+            let found = self
+                .0
+                .as_ref()
+                .map(|provider| provider.record.lock().unwrap().to_string())
+                .unwrap_or_default();
+            let is_bad = found.starts_with("25% ");
+            if is_bad {
+                self.1.lock().unwrap().get_or_insert_with(Instant::now);
+            }
+            let outcome = if is_bad {
+                RuleOutcome::Fail
+            } else {
+                RuleOutcome::Pass
+            };
+            GuardResult {
                 guard: guard.name.clone(),
                 site: "a".parse().unwrap(),
                 outcome,
-                detail,
-            };
-        }
-        let found = self
-            .0
-            .as_ref()
-            .map(|provider| provider.record.lock().unwrap().to_string())
-            .unwrap_or_default();
-        let is_bad = found.starts_with("25% ");
-        if is_bad {
-            self.1.lock().unwrap().get_or_insert_with(Instant::now);
-        }
-        let outcome = if is_bad {
-            RuleOutcome::Fail
-        } else {
-            RuleOutcome::Pass
-        };
-        GuardResult {
-            guard: guard.name.clone(),
-            site: "a".parse().unwrap(),
-            outcome,
-            detail: found,
-        }
+                detail: found,
+            }
+        })
     }
 }
 

@@ -12,6 +12,7 @@ use serde::Deserialize;
 
 use super::record::{Record, SegmentHeader};
 use crate::bounded::read_cbor;
+use crate::cbor;
 use crate::checksummed::{Written, write_cbor};
 use crate::upgrade::{EARLIER_FORMAT, EarlierSegment, FORMAT, NewerFormat};
 use quorate_core::Position;
@@ -27,8 +28,7 @@ const CHUNK: usize = 256 * 1024;
 /// The frame of a record.
 pub fn encode(record: &Record) -> Vec<u8> {
     let mut bytes = vec![0; HEADER];
-    // Writing to memory fails only for a type that refuses to be serialised, and these do not.
-    ciborium::into_writer(record, &mut bytes).expect("records serialise");
+    cbor::append(record, &mut bytes);
     fill_header(&mut bytes);
     bytes
 }
@@ -38,7 +38,7 @@ pub(super) fn encode_command(position: Position, command: &[u8]) -> Vec<u8> {
     let mut bytes = vec![0; HEADER];
     // {"E": {"p": position, "c": command}}
     bytes.extend([0xa1, 0x61, b'E', 0xa2, 0x61, b'p']);
-    ciborium::into_writer(&position, &mut bytes).expect("positions serialise");
+    cbor::append(&position, &mut bytes);
     bytes.extend([0x61, b'c']);
     bytes.extend(command);
     fill_header(&mut bytes);

@@ -4,13 +4,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::UpgradeError;
 use crate::bounded::read_cbor;
-
-pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    ciborium::into_writer(value, &mut bytes)
-        .expect("writing to memory never fails, and stored types serialise");
-    bytes
-}
+pub(super) use crate::cbor::encode;
 
 /// `what` names the value in an error.
 pub(super) fn decode<T: DeserializeOwned>(

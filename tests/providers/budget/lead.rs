@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use quorate::aws::dynamodb::DynamoDb;
 use quorate::aws::{Access, Settings};
 use quorate::core::fixtures::{Cluster, service};
@@ -105,10 +106,15 @@ impl Nameservers for Nobody {
     }
 }
 
-#[async_trait]
 impl Guards for Nobody {
-    async fn check(&self, service: &ServiceName, _: &Guard, _: &Region, _: &Region) -> GuardResult {
-        panic!("{service} has no rollout")
+    fn check<'a>(
+        &'a self,
+        service: &'a ServiceName,
+        _: &'a Guard,
+        _: &'a Region,
+        _: &'a Region,
+    ) -> BoxFuture<'a, GuardResult> {
+        Box::pin(async move { panic!("{service} has no rollout") })
     }
 }
 
