@@ -30,10 +30,13 @@ impl Bytes {
         Self(bytes)
     }
 
+    pub fn decode<T: DeserializeOwned>(&self) -> Result<T, String> {
+        ciborium::from_reader(&self.0[..]).map_err(|why| format!("does not decode: {why}"))
+    }
+
     /// Decodes a value, which must encode to the same bytes again.
     pub fn decode_exactly<T: Serialize + DeserializeOwned>(&self) -> Result<T, String> {
-        let value =
-            ciborium::from_reader(&self.0[..]).map_err(|why| format!("does not decode: {why}"))?;
+        let value = self.decode()?;
         let again = Self::encode(&value);
         if again != *self {
             return Err(format!(

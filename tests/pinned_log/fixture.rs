@@ -24,10 +24,13 @@ pub struct Entry {
     pub input: Input,
     /// Only a command has one.
     pub response: Option<Bytes>,
-    /// SHA-256 of the state after the entry. Entries that only fill a list to its limit have none, because their states are large.
+    /// The hash that nodes compare after the entry. Entries that only fill a list to its limit have none, because their states are large.
     pub state_hash: Option<Bytes>,
     /// The state after the entry. The last entry always has it.
     pub snapshot: Option<Bytes>,
+    /// The snapshot as a node stores it from version 1 on. Equal states may be packed in different ways, so it is only read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packed: Option<Bytes>,
 }
 
 /// The ways in which a node changes its state.

@@ -11,7 +11,14 @@ pub struct Machine(pub State);
 
 impl Machine {
     pub fn from_snapshot(snapshot: &Bytes) -> Result<Self, String> {
-        let state: State = snapshot.decode_exactly()?;
+        Self::checked(snapshot.decode_exactly()?)
+    }
+
+    pub fn from_packed(packed: &Bytes) -> Result<Self, String> {
+        Self::checked(packed.decode()?)
+    }
+
+    fn checked(state: State) -> Result<Self, String> {
         state
             .check()
             .map_err(|why| format!("counts as damaged: {why}"))?;
@@ -59,8 +66,12 @@ impl Machine {
         Bytes::encode(&self.0)
     }
 
+    pub fn packed(&self) -> Bytes {
+        Bytes::encode(&self.0.stored())
+    }
+
     /// What nodes compare.
     pub fn hash(&self) -> Bytes {
-        Bytes(Sha256::digest(self.snapshot().0).to_vec())
+        Bytes(Sha256::digest(Bytes::encode(&self.0.hashed()).0).to_vec())
     }
 }

@@ -23,10 +23,11 @@ use std::thread;
 
 use fixture::History;
 
-const RELEASES: [&str; 1] = ["1fcfdca"];
+/// Each commit with its cluster version.
+const RELEASES: [(&str, u32); 1] = [("1fcfdca", 0)];
 
 static LOGS: LazyLock<[(&str, Vec<History>); RELEASES.len()]> =
-    LazyLock::new(|| RELEASES.map(|release| (release, fixture::read(release))));
+    LazyLock::new(|| RELEASES.map(|(release, _)| (release, fixture::read(release))));
 
 /// Fails with the first history that `check` finds fault with.
 fn check_histories(check: fn(&History) -> Result<(), String>) {
@@ -59,14 +60,19 @@ fn every_snapshot_keeps_its_bytes_and_continues_to_the_same_results() {
 
 #[test]
 fn the_logs_reach_the_commands_causes_and_refusals() {
-    for (release, log) in &*LOGS {
+    for ((release, log), (_, version)) in LOGS.iter().zip(RELEASES) {
         let reached: BTreeSet<_> = log.iter().flat_map(coverage::reached_by).collect();
-        let missing = &coverage::required() - &reached;
+        let missing = &coverage::required(version) - &reached;
         assert!(
             missing.is_empty(),
             "the log of {release} lacks {missing:#?}"
         );
-        assert!(!reached.contains("command RaiseVersion"));
+
+        // A later release gives a meaning to a later version, so the log must not get there.
+        assert!(!reached.contains(&coverage::in_version(version, "raises the version")));
+        if version == 0 {
+            assert!(!reached.contains(&coverage::in_version(0, "command RaiseVersion")));
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::cbor::show;
+use crate::cbor::{Bytes, show};
 use crate::fixture::{Entry, History, Input};
 use crate::machine::Machine;
 
@@ -20,7 +20,7 @@ pub fn from_snapshots(history: &History) -> Result<(), String> {
             "history `{}`: the snapshot of entry {}",
             history.name, entry.index
         );
-        let load = || Machine::from_snapshot(snapshot).map_err(|why| format!("{place} {why}"));
+        let load = || load(snapshot, entry.packed.as_ref()).map_err(|why| format!("{place} {why}"));
 
         // Hashing takes most of the time. So all hashes are compared only to find where a difference begins.
         let rest = &history.entries[i + 1..];
@@ -30,6 +30,22 @@ pub fn from_snapshots(history: &History) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Continues from the packed form if there is one, as a node does.
+fn load(snapshot: &Bytes, packed: Option<&Bytes>) -> Result<Machine, String> {
+    let Some(packed) = packed else {
+        return Machine::from_snapshot(snapshot);
+    };
+    let machine = Machine::from_packed(packed)?;
+    let unpacked = machine.snapshot();
+    if unpacked != *snapshot {
+        return Err(format!(
+            "unpacks to another state at {}",
+            snapshot.difference(&unpacked)
+        ));
+    }
+    Ok(machine)
 }
 
 fn replay(

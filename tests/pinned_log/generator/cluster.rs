@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{
-    Action, Actor, Command, LogTime, Position, RegionName, Response, ServiceState, State,
+    Action, Actor, ClusterVersion, Command, LogTime, Position, RegionName, Response, ServiceState,
+    State, Version,
 };
 
 use super::dice::Dice;
 use super::probes::{Health, Trouble};
+use super::spells::Witness;
+use super::watchdogs::Kind;
 use crate::cbor::Bytes;
 use crate::coverage;
 use crate::fixture::{Entry, History, Input};
@@ -24,6 +27,9 @@ pub struct Cluster {
     /// By region and the place of the probe in it.
     pub health: BTreeMap<(RegionName, usize), Health>,
     pub troubles: BTreeMap<u64, Trouble>,
+    /// By node.
+    pub witnesses: BTreeMap<u64, Witness>,
+    pub watchdogs: Kind,
     /// The chance in percent that a write of records makes progress in a round.
     pub delivery_chance: usize,
     pub has_channels: bool,
@@ -42,22 +48,59 @@ pub fn ann() -> Actor {
 }
 
 impl Cluster {
-    pub fn new(seed: u64) -> Self {
-        let dice = Dice::new(seed);
-        Self {
+    /// A cluster that a release with this version has created. It has a voter for each letter of `sites`.
+    pub fn new(dice: Dice, sites: &str, version: Version) -> Self {
+        let mut cluster = Self {
             term: 1,
             now: 0,
             wall: FIRST_WALL,
             health: BTreeMap::new(),
             troubles: BTreeMap::new(),
+            witnesses: BTreeMap::new(),
+            watchdogs: dice.pick(&[
+                Kind::Unlisted,
+                Kind::Lease,
+                Kind::Port,
+                Kind::Vouching,
+                Kind::Vouching,
+            ]),
             delivery_chance: dice.pick(&[25, 60, 95]),
-            has_channels: dice.percent(15),
+            has_channels: dice.percent(20),
             has_rollouts: dice.percent(50),
             machine: Machine::default(),
             entries: vec![],
             situations: BTreeSet::new(),
             dice,
+        };
+        cluster.set_sites(sites);
+        if version > Version::V0 {
+            cluster.keep_snapshot();
+            cluster.propose(Action::RaiseVersion(ClusterVersion::proposed()));
         }
+        cluster
+    }
+
+    /// For scripts.
+    pub fn with_sites(sites: &str) -> Self {
+        Self::new(Dice::new(0), sites, Version::NEWEST)
+    }
+
+    /// A leader of version 0 proposes nothing that version 1 has added.
+    pub fn has_version_1(&self) -> bool {
+        self.state().version().number >= Version::V1
+    }
+
+    /// The snapshot before it is what the last release leaves behind, and shows which work the new rules take over.
+    pub fn raise_version(&mut self) {
+        if !self.has_version_1() {
+            self.keep_snapshot();
+        }
+        self.propose_as_person(Action::RaiseVersion(ClusterVersion::proposed()));
+    }
+
+    /// Keeps the state after the last entry in the log.
+    pub fn keep_snapshot(&mut self) {
+        self.entries.last_mut().unwrap().snapshot = Some(self.machine.snapshot());
     }
 
     pub fn state(&self) -> &State {
@@ -160,11 +203,9 @@ impl Cluster {
         if let Some(((word, _), circumstances)) = subject.zip(circumstances)
             && matches!(response, Response::Done | Response::Authorised(_))
         {
-            self.situations.extend(
-                circumstances
-                    .iter()
-                    .map(|met| format!("{word} meets {met}")),
-            );
+            let version = self.state().version().number.0;
+            let to_fact = |met| coverage::in_version(version, &format!("{word} meets {met}"));
+            self.situations.extend(circumstances.iter().map(to_fact));
         }
         response
     }
@@ -186,12 +227,13 @@ impl Cluster {
             response: None,
             state_hash: None,
             snapshot: None,
+            packed: None,
         }
     }
 
     /// What this history reaches.
     pub fn into_facts(mut self) -> BTreeSet<String> {
-        self.entries.last_mut().unwrap().snapshot = Some(self.machine.snapshot());
+        self.keep_snapshot();
         let history = History {
             name: String::new(),
             entries: self.entries,
@@ -200,13 +242,17 @@ impl Cluster {
         self.situations
     }
 
-    /// Adds the hashes and two snapshots.
+    /// Adds the hashes, and snapshots at the end and 40 entries before it. From version 1 on, the earlier one is also packed.
     pub fn into_history(mut self, name: &str, entries_per_hash: usize) -> History {
         let last = self.len() - 1;
         let mut machine = Machine::default();
         for (i, entry) in self.entries.iter_mut().enumerate() {
             assert!(machine.apply(entry).unwrap() == entry.response);
-            let has_snapshot = i == last || i == last.saturating_sub(40);
+            let is_midway = i + 40 == last;
+            let has_snapshot = i == last || is_midway || entry.snapshot.is_some();
+            // The states of the histories with few hashes are too large to be kept twice.
+            let can_pack = machine.0.version().number >= Version::V1 && entries_per_hash == 1;
+            entry.packed = (is_midway && can_pack).then(|| machine.packed());
             entry.snapshot = has_snapshot.then(|| machine.snapshot());
             entry.state_hash = (has_snapshot || i % entries_per_hash == 0).then(|| machine.hash());
         }
@@ -235,6 +281,23 @@ fn circumstances(service: &ServiceState) -> Vec<String> {
         ("a fence ahead", service.fence_ahead().is_some()),
         ("an outage", service.dead_active_region().is_some()),
         ("a moved writer", service.writer() != service.target()),
+        ("a drained server", !service.drained_servers().is_empty()),
+        (
+            "a stopgap",
+            service
+                .placement()
+                .is_some_and(|placement| placement.is_stopgap),
+        ),
+        ("a pause", service.paused().is_some()),
+        ("a roster", !service.roster().members().is_empty()),
+        ("a database probe", file.database_probe().is_some()),
+        (
+            "a switch of version 0",
+            service
+                .open()
+                .or(service.pending())
+                .is_some_and(|switch| switch.rules_version == Version::V0.into()),
+        ),
         ("a drain", any_region(ServiceState::is_drained)),
         ("a region partly up", any_region(ServiceState::is_partly_up)),
         (

@@ -1,7 +1,7 @@
 //! What the leader reports about records: its own writes, the answers of nameservers, and changes by others.
 
 use quorate_core::{
-    Action, Cause, Epoch, NameserverLine, OutsideChange, Progress, Record, RecordReport,
+    Action, Cause, Epoch, HighTtl, NameserverLine, OutsideChange, Progress, Record, RecordReport,
     ServiceState,
 };
 
@@ -78,6 +78,40 @@ fn answers(dice: &Dice, record: &Record) -> Vec<NameserverLine> {
         }
     };
     (0..dice.pick(&[0, 1, 1, 2])).map(line).collect()
+}
+
+/// The leader reads a TTL, which is often higher than that of the file.
+pub fn read_ttl(cluster: &mut Cluster) {
+    let dice = cluster.dice.clone();
+    let service = cluster.any_service();
+    let file = service.config();
+    if !cluster.has_version_1() || !file.has_records() {
+        return;
+    }
+    let record = dice.pick(&file.records);
+    let ttl = dice.pick(&[record.ttl, 60, 600]);
+    cluster.propose(Action::TtlFound {
+        service: dice
+            .maybe(95, file.name.as_str())
+            .unwrap_or("gone")
+            .parse()
+            .unwrap(),
+        record: record.clone(),
+        ttl: (ttl > record.ttl).then_some(ttl),
+    });
+
+    if dice.percent(50) {
+        let high = HighTtl {
+            written: record.ttl,
+            at_provider: dice.maybe(60, ttl),
+            at_nameserver: dice.maybe(60, (ttl, "ns1".into())),
+        };
+        cluster.propose(Action::Delivery {
+            service: file.name.clone(),
+            epoch: service.epoch(),
+            reports: vec![(record, RecordReport::HighTtl(high.if_higher()))],
+        });
+    }
 }
 
 pub fn change_outside(cluster: &mut Cluster) {

@@ -8,7 +8,7 @@ use quorate_core::{
     Access, Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, Family, Gate, GateUnknown,
     GrpcCheck, Guard, GuardSource, HttpCheck, InOutage, Policy, Practice, Probe, Promotion, Quorum,
     Record, RecordType, RecordValue, Region, Service, Step, StepPhase, Table, Target, TcpCheck,
-    Tls, Work,
+    Tls, WatchedDns, Work,
 };
 
 use super::dice::Dice;
@@ -142,6 +142,88 @@ pub fn probe(host: String) -> Probe {
     Probe::new(Duration::from_secs(2), Duration::from_secs(1), check)
 }
 
+/// Regions with several servers each. One report is enough for a verdict.
+pub fn with_servers(regions: usize, servers: usize, min_up: Option<usize>) -> Service {
+    let mut file = plain("app");
+    file.policy.fall = 1;
+    file.policy.rise = 1;
+    file.regions = (0..regions)
+        .map(|place| Region {
+            min_up,
+            ..region(place, servers, 0)
+        })
+        .collect();
+    file
+}
+
+pub fn add_tables(file: &mut Service) {
+    for region in &mut file.regions {
+        region.dynamodb = Some(Table {
+            table: "orders".into(),
+            region: format!("{}-west-1", region.name),
+        });
+    }
+}
+
+/// The keys that exist from version 1 on.
+#[derive(Clone, Copy)]
+pub struct NewerKeys {
+    pub spreads_overload: bool,
+    pub probes_database: bool,
+    pub watches_dns: bool,
+}
+
+impl NewerKeys {
+    pub fn choose(dice: &Dice) -> Self {
+        Self {
+            spreads_overload: dice.percent(40),
+            probes_database: dice.percent(35),
+            watches_dns: dice.percent(70),
+        }
+    }
+
+    /// Takes them out of a file, because they name its regions, which an edit may change.
+    pub fn take(file: &mut Service) -> Self {
+        let probes_database = file.database_probe().is_some();
+        for region in &mut file.regions {
+            region.probes.retain(|probe| !probe.is_of_database());
+        }
+        Self {
+            spreads_overload: std::mem::take(&mut file.policy.spreads_overload),
+            probes_database,
+            watches_dns: file.dns.take().is_some(),
+        }
+    }
+
+    /// Adds those that fit the file.
+    pub fn add_to(self, file: &mut Service) {
+        let has_several_targets =
+            file.is_active_active() || file.regions.iter().any(|region| region.min_up.is_some());
+        file.policy.spreads_overload =
+            self.spreads_overload && has_several_targets && !file.has_steps();
+        if self.probes_database && file.promotes() {
+            let action = "db".parse().unwrap();
+            for region in &mut file.regions {
+                region
+                    .probes
+                    .push(Probe::of_database(&action, &file.name, &region.name));
+            }
+        }
+        if self.watches_dns && !file.has_records() {
+            let values = file.regions.iter().enumerate();
+            file.dns = Some(Box::new(WatchedDns {
+                zone: "example.com".parse().unwrap(),
+                names: [format!("{}.example.com", file.name).parse().unwrap()].into(),
+                values: values
+                    .map(|(place, listed)| (listed.name.clone(), region(place, 1, 0).values))
+                    .collect(),
+                nameservers: vec![],
+                max_delay: Duration::from_secs(10),
+            }));
+        }
+    }
+}
+
 pub fn random(dice: &Dice, name: &str) -> Service {
     let mut file = plain(name);
     choose_regions(dice, &mut file);
@@ -181,18 +263,13 @@ pub fn random(dice: &Dice, name: &str) -> Service {
     }
     if dice.percent(15) {
         file.policy.max_replication_lag = dice.maybe(80, Duration::from_secs(10));
-        for region in &mut file.regions {
-            region.dynamodb = Some(Table {
-                table: "orders".into(),
-                region: format!("{}-west-1", region.name),
-            });
-        }
+        add_tables(&mut file);
     }
     file
 }
 
 fn choose_regions(dice: &Dice, file: &mut Service) {
-    let servers = dice.pick(&[1, 1, 1, 2, 3]);
+    let servers = dice.pick(&[1, 1, 2, 2, 3]);
     let v6_servers = if servers == 2 {
         dice.pick(&[0, 0, 0, 1, 2])
     } else {
@@ -260,8 +337,9 @@ fn choose_policy(dice: &Dice, policy: &mut Policy) {
     policy.practice = dice.maybe(if policy.min_active.is_some() { 0 } else { 15 }, practice);
 }
 
-fn steps(dice: &Dice) -> Vec<Step> {
-    let step = |name: &str, phase, in_outage| Step {
+/// It runs the action of its name.
+pub fn step(name: &str, phase: StepPhase, in_outage: InOutage) -> Step {
+    Step {
         name: name.parse().unwrap(),
         phase,
         work: Work::Action {
@@ -269,7 +347,14 @@ fn steps(dice: &Dice) -> Vec<Step> {
             timeout: Duration::from_secs(60),
         },
         in_outage,
+        is_optional: false,
+    }
+}
+
+fn steps(dice: &Dice) -> Vec<Step> {
+    let step = |name: &str, phase, in_outage| Step {
         is_optional: dice.percent(10),
+        ..step(name, phase, in_outage)
     };
     let mut steps =
         Vec::from_iter(dice.maybe(50, step("scale", StepPhase::Prepare, InOutage::Need)));
@@ -284,8 +369,12 @@ fn steps(dice: &Dice) -> Vec<Step> {
             ..step("lease", StepPhase::Fence, InOutage::Need)
         };
         steps.extend(fence);
-        steps.extend(dice.maybe(75, wait));
-        steps.extend(dice.maybe(40, step("catch-up", StepPhase::Fence, InOutage::Skip)));
+        let mut rest = [
+            dice.maybe(75, wait),
+            dice.maybe(40, step("catch-up", StepPhase::Fence, InOutage::Skip)),
+        ];
+        rest.rotate_left(dice.below(2));
+        steps.extend(rest.into_iter().flatten());
         steps.push(step("promote", StepPhase::Promote, InOutage::Need));
     }
     steps.extend(dice.maybe(20, step("route", StepPhase::Traffic, InOutage::Try)));

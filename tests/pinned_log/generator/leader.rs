@@ -1,14 +1,14 @@
 //! One round of what a leader proposes. It leaves some of its work for later, so that other events come between.
 
 use quorate_core::{
-    Action, ActionAnswer, Cause, GateSample, GuardResult, Intent, Lag, LogTime, NextMove,
-    NoticeChange, Placement, RegionName, Replica, ReplicationSample, RolloutChange, RuleOutcome,
-    ServiceName, ServiceState, StepReport, StepStatus,
+    Action, ActionAnswer, ArrivedHeartbeat, Cause, GateSample, GuardResult, Intent, Lag, LogTime,
+    NextMove, NoticeChange, Placement, RegionName, Replica, ReplicationSample, RolloutChange,
+    RuleOutcome, ServiceName, ServiceState, StepReport, StepStatus,
 };
 
 use super::cluster::Cluster;
 use super::dice::Dice;
-use super::{delivery, mistakes};
+use super::{delivery, mistakes, watchdogs};
 
 pub fn work(cluster: &mut Cluster) {
     let dice = cluster.dice.clone();
@@ -22,6 +22,7 @@ pub fn work(cluster: &mut Cluster) {
                 Cause::Adopt,
             );
         }
+        watchdogs::call(cluster, service);
         measure_gates(cluster, service);
         measure_tables(cluster, service);
         measure_guards(cluster, service);
@@ -126,12 +127,6 @@ fn measure_gates(cluster: &mut Cluster, service: &ServiceState) {
     let Some(writer) = service.writer() else {
         return;
     };
-    if file.needs_watchdog() && dice.percent(20) {
-        cluster.propose(Action::Watchdog {
-            service: file.name.clone(),
-            region: writer.clone(),
-        });
-    }
     for gate in file.gates.iter().filter(|_| dice.percent(60)) {
         let sample = GateSample {
             action: gate.action.clone(),
@@ -174,6 +169,17 @@ fn measure_tables(cluster: &mut Cluster, service: &ServiceState) {
             Replica::Unknown("denied".into()),
         ]);
         let odd_lag = dice.pick(&[Lag::Strong, Lag::Unknown("denied".into())]);
+        let (seen, failing) = (LogTime(seen), failing.map(LogTime));
+        let lag = if cluster.has_version_1() && cluster.term > 1 && dice.percent(50) {
+            let heartbeat = ArrivedHeartbeat {
+                term: cluster.term - dice.pick(&[1, 1, 2]),
+                at: seen,
+                gap: dice.maybe(40, dice.seconds(&[0, 2, 90])),
+            };
+            Lag::Inherited { heartbeat, failing }
+        } else {
+            Lag::Seen { seen, failing }
+        };
         ReplicationSample {
             service: file.name.clone(),
             region,
@@ -181,10 +187,7 @@ fn measure_tables(cluster: &mut Cluster, service: &ServiceState) {
             replica: dice
                 .maybe(15, odd_replica)
                 .unwrap_or(Replica::Usable("active".into())),
-            lag: dice.maybe(25, odd_lag).unwrap_or(Lag::Seen {
-                seen: LogTime(seen),
-                failing: failing.map(LogTime),
-            }),
+            lag: dice.maybe(25, odd_lag).unwrap_or(lag),
         }
     };
     let samples = file
@@ -233,6 +236,17 @@ fn next_step(cluster: &Cluster, name: &ServiceName) -> Option<Action> {
             }
         }
         NextMove::Proceed(_) => StepReport::Proceed,
+        NextMove::Check(checks) if dice.percent(85) => {
+            let check = |(step, _)| {
+                let mut answer = answer(dice);
+                answer.detail.extend(dice.maybe(20, "; warning: slow"));
+                (step, answer)
+            };
+            StepReport::Checked(checks.into_iter().map(check).collect())
+        }
+        NextMove::Wait(_) | NextMove::Hold(_) if cluster.has_version_1() && dice.percent(3) => {
+            StepReport::Checked(vec![])
+        }
         // Too early: the wait or the hold must stay.
         NextMove::Check(_) | NextMove::Wait(_) | NextMove::Hold(_) => {
             dice.maybe(25, StepReport::Proceed)?
@@ -245,11 +259,15 @@ fn next_step(cluster: &Cluster, name: &ServiceName) -> Option<Action> {
     })
 }
 
-fn notify(cluster: &mut Cluster) {
+pub fn notify(cluster: &mut Cluster) {
     let state = cluster.state();
     let mut news = state.news();
     let mut changes = vec![];
     for topic in state.notices().open() {
+        // After a restore, an open notice begins once more.
+        if state.notices().is_inherited(topic) && news.contains_key(topic) {
+            continue;
+        }
         if news.remove(topic).is_none() && state.is_over(topic) {
             changes.push(NoticeChange::Ends {
                 topic: topic.clone(),
@@ -260,6 +278,11 @@ fn notify(cluster: &mut Cluster) {
     changes.extend(state.begin_notices(news, &[]));
     if changes.is_empty() {
         changes = state.due_summaries(&[]);
+    }
+    if state.leftover_keys("pager").is_some() {
+        changes.push(NoticeChange::Swept {
+            channel: "pager".into(),
+        });
     }
     // Short texts keep the state small.
     for change in &mut changes {

@@ -1,12 +1,14 @@
 //! Histories that fill the state's lists beyond their limits, which no short random history does.
 
+use std::time::Duration;
+
 use quorate_core::{
-    Action, CHANNELS_LIMIT, ENDPOINTS_LIMIT, Holder, NoticeChange, REVOCATIONS_LIMIT, RecordType,
-    RecordValue, Topic,
+    Action, ArrivedHeartbeat, CHANNELS_LIMIT, Cause, ENDPOINTS_LIMIT, Holder, Lag, LogTime,
+    NoticeChange, REVOCATIONS_LIMIT, RecordType, RecordValue, Replica, ReplicationSample, Topic,
 };
 
 use super::cluster::Cluster;
-use super::{files, mistakes, people, probes, scripts};
+use super::{files, mistakes, people, probes, scripts, watchdogs};
 use crate::fixture::History;
 
 const ENTRIES_PER_HASH: usize = 200;
@@ -15,13 +17,14 @@ pub fn histories() -> Vec<History> {
     vec![
         fill_lists().into_history("full lists", ENTRIES_PER_HASH),
         renumber().into_history("many former values", ENTRIES_PER_HASH),
+        crowd_roster().into_history("many watchdogs", 5),
+        elect_often().into_history("a heartbeat of many terms ago", 5),
         flap().into_history("endless flapping", ENTRIES_PER_HASH),
     ]
 }
 
 fn fill_lists() -> Cluster {
-    let mut cluster = Cluster::new(0);
-    cluster.set_sites("a");
+    let mut cluster = Cluster::with_sites("a");
 
     let mut file = files::plain("app");
     file.regions[0].probes = vec![file.regions[0].probes[0].clone(); ENDPOINTS_LIMIT];
@@ -57,6 +60,64 @@ fn fill_lists() -> Cluster {
             channel: format!("chat{channel}"),
             up_to,
         });
+    }
+    cluster
+}
+
+/// A region lists 16 watchdogs, and forgets the silent ones after an hour.
+fn crowd_roster() -> Cluster {
+    let mut cluster = scripts::at_rest(watchdogs::database(2));
+    cluster.watchdogs = watchdogs::Kind::Port;
+    for number in 0..19 {
+        if number == 18 {
+            cluster.wait(3_600_000);
+        }
+        let report = watchdogs::report_of(
+            &cluster,
+            &cluster.any_service(),
+            "eu",
+            &format!("db{number}"),
+        );
+        watchdogs::send(&mut cluster, scripts::app(), report);
+    }
+    cluster
+}
+
+/// Each leader inherits the last heartbeat of a dead table. The log remembers 8 terms.
+fn elect_often() -> Cluster {
+    let mut file = scripts::quick_file();
+    file.policy.max_replication_lag = Some(Duration::from_secs(1));
+    files::add_tables(&mut file);
+    let mut cluster = scripts::at_rest(file);
+    let measure = |cluster: &mut Cluster, lag| {
+        cluster.propose(Action::ReplicationSamples(vec![ReplicationSample {
+            service: scripts::app(),
+            region: "us".parse().unwrap(),
+            through: "eu".parse().unwrap(),
+            replica: Replica::Usable("active".into()),
+            lag,
+        }]));
+    };
+    let seen = LogTime(cluster.now);
+    measure(
+        &mut cluster,
+        Lag::Seen {
+            seen,
+            failing: None,
+        },
+    );
+
+    let heartbeat = ArrivedHeartbeat {
+        term: cluster.term,
+        at: seen,
+        gap: None,
+    };
+    for _ in 0..10 {
+        cluster.elect();
+        scripts::fail_only(&mut cluster, &["eu"]);
+        let failing = Some(LogTime(cluster.now));
+        measure(&mut cluster, Lag::Inherited { heartbeat, failing });
+        scripts::authorise(&mut cluster, "us", Cause::Failover);
     }
     cluster
 }

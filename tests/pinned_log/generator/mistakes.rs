@@ -50,6 +50,24 @@ pub fn propose_switch(cluster: &mut Cluster) {
             why: dice.pick(&[Departure::Down, Departure::Degraded, Departure::Drained]),
         },
     };
+    let cause = if cluster.has_version_1() && dice.percent(20) {
+        let region = cluster.any_region(&service);
+        dice.pick(&[
+            Cause::Short,
+            Cause::DrainServer {
+                region: region.clone(),
+            },
+            Cause::Spread {
+                region: region.clone(),
+            },
+            Cause::Leave {
+                region,
+                why: Departure::Short,
+            },
+        ])
+    } else {
+        cause
+    };
     let to = match service.target() {
         Some(primary) if cause.region().is_some() && dice.percent(90) => primary.clone(),
         _ => cluster.any_region(&service),
@@ -137,7 +155,9 @@ pub fn propose_too_early(cluster: &mut Cluster) {
 
 /// Logs something between the leader's choice and its proposal.
 pub fn overtake(cluster: &mut Cluster) {
-    match cluster.dice.below(7) {
+    match cluster.dice.below(9) {
+        7 | 8 if !cluster.has_version_1() => cluster.raise_version(),
+        7 => people::drain_server(cluster),
         0 => cluster.elect(),
         1 | 2 => people::freeze(cluster),
         3 => people::drain(cluster),

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use quorate_core::{
     Action, AuditAction, AuditOutcome, Cause, Freeze, Holder, Intervention, MembershipChange,
-    RecordType, Response, RolloutChange, RolloutPlan, Rule, Service, ServiceState, StepHold,
+    PREFLIGHT, RecordType, Region, Response, RolloutChange, RolloutPlan, Rule, Service,
+    ServiceState, StepHold,
 };
 
 use super::cluster::{Cluster, ann};
-use super::files;
+use super::files::{self, NewerKeys};
 use super::leader::intent;
 use crate::cbor::Bytes;
 use crate::fixture::Input;
@@ -27,6 +28,14 @@ pub fn apply_file(cluster: &mut Cluster, file: Service) {
     });
 }
 
+pub fn create_service(cluster: &mut Cluster, name: &str) {
+    let mut file = files::random(&cluster.dice, name);
+    if cluster.has_version_1() {
+        NewerKeys::choose(&cluster.dice).add_to(&mut file);
+    }
+    apply_file(cluster, file);
+}
+
 pub fn revise(cluster: &mut Cluster) {
     let mut file = cluster.any_service().config().clone();
     if cluster.dice.percent(10) {
@@ -34,7 +43,12 @@ pub fn revise(cluster: &mut Cluster) {
             service: file.name.clone(),
         });
     } else {
+        let mut keys = NewerKeys::take(&mut file);
+        if cluster.has_version_1() && cluster.dice.percent(40) {
+            keys = NewerKeys::choose(&cluster.dice);
+        }
         files::edit(&cluster.dice, &mut file);
+        keys.add_to(&mut file);
     }
     apply_file(cluster, file);
 }
@@ -58,7 +72,9 @@ pub fn switch(cluster: &mut Cluster) {
         by: "ann".into(),
         reason: "planned".into(),
         overrides,
-        is_outage: false,
+        is_outage: cluster.has_version_1()
+            && service.config().has_steps()
+            && cluster.dice.percent(20),
     };
     cluster.propose_as_person(Action::Authorise(intent(
         &service,
@@ -98,6 +114,45 @@ pub fn drain(cluster: &mut Cluster) {
             reason: "works".into(),
             lasts: dice.maybe(50, dice.seconds(&[0, 5, 10, 30, 60])),
         }
+    });
+}
+
+pub fn drain_server(cluster: &mut Cluster) {
+    if !cluster.has_version_1() {
+        return;
+    }
+    let dice = cluster.dice.clone();
+    let service = cluster.any_service();
+    let region = service.config().region(&cluster.any_region(&service));
+    let mut addresses: Vec<_> = region.into_iter().flat_map(Region::addresses).collect();
+    addresses.extend(cluster.state().server_drains().keys());
+    if addresses.is_empty() {
+        addresses.push([203, 0, 113, 1].into());
+    }
+    let address = dice.pick(&addresses);
+    let undrain_chance = if service.is_server_drained(address) {
+        70
+    } else {
+        5
+    };
+    cluster.propose_as_person(if dice.percent(undrain_chance) {
+        Action::UndrainServer { address }
+    } else {
+        Action::DrainServer {
+            address,
+            by: "ann".into(),
+            reason: "works".into(),
+            lasts: dice.maybe(40, dice.seconds(&[0, 5, 10, 30, 60])),
+        }
+    });
+}
+
+/// Keeps the cluster from taking the next version by itself.
+pub fn hold_version(cluster: &mut Cluster) {
+    cluster.propose_as_person(Action::Revoke {
+        holder: Holder::next_version(),
+        by: "ann".into(),
+        reason: "trial".into(),
     });
 }
 
@@ -152,7 +207,7 @@ pub fn change_rollout(cluster: &mut Cluster) {
 pub fn intervene(cluster: &mut Cluster) {
     let step = cluster
         .dice
-        .pick(&["fence", "lease", "promote"])
+        .pick(&["fence", "lease", "promote", PREFLIGHT])
         .parse()
         .unwrap();
     let intervention = cluster.dice.pick(&[
@@ -193,6 +248,13 @@ pub fn attend(cluster: &mut Cluster) {
             &service,
             dice.pick(&[Intervention::Retry, Intervention::Skip(step)]),
         ),
+        Some(StepHold::Check { .. } | StepHold::BeforeFence { .. }) if dice.percent(60) => {
+            let skip = Intervention::Skip(PREFLIGHT.parse().unwrap());
+            intervene_in(cluster, &service, dice.pick(&[Intervention::Retry, skip]));
+        }
+        Some(StepHold::BeforePromotion { step, .. }) => {
+            intervene_in(cluster, &service, Intervention::Skip(step))
+        }
         Some(StepHold::Rule { .. }) if dice.percent(30) => switch(cluster),
         _ => {}
     }
@@ -285,4 +347,5 @@ pub fn restore(cluster: &mut Cluster) {
         audited: Bytes::encode(&audited),
     });
     cluster.set_sites("a");
+    cluster.witnesses.clear();
 }

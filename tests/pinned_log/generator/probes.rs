@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use quorate_core::{
-    Action, Endpoint, LoggedRun, Outcome, Recent, RecordChecks, Report, Run, SelfCheck, StoreMark,
-    WarningKind,
+    Action, DnsOpinion, Endpoint, LoggedRun, Outcome, Recent, RecordChecks, Report, Run, SelfCheck,
+    ServiceName, StoreMark, WarningKind,
 };
 
 use super::cluster::Cluster;
+use super::spells;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Health {
@@ -23,6 +24,8 @@ pub enum Trouble {
     Blind,
     /// All its probes fail.
     CutOff,
+    /// Its probes of this region fail.
+    Loses(&'static str),
     /// Its reports are late, incomplete or out of order.
     Erratic,
 }
@@ -66,15 +69,21 @@ pub fn disturb_node(cluster: &mut Cluster) {
         Trouble::Silent,
         Trouble::Blind,
         Trouble::CutOff,
+        Trouble::Loses("eu"),
+        Trouble::Loses("us"),
         Trouble::Erratic,
     ]);
     cluster.troubles.insert(cluster.dice.pick(&nodes), trouble);
 }
 
 pub fn report(cluster: &mut Cluster) {
-    cluster.troubles.retain(|_, _| cluster.dice.percent(80));
     let nodes = cluster.state().voters().keys();
-    let reports: Vec<_> = nodes.filter_map(|node| report_of(cluster, *node)).collect();
+    let mut reports: Vec<_> = nodes.filter_map(|node| report_of(cluster, *node)).collect();
+    if cluster.has_version_1() {
+        for report in &mut reports {
+            spells::add_timing(cluster, report);
+        }
+    }
     cluster.propose(if reports.is_empty() {
         Action::Tick
     } else {
@@ -85,7 +94,9 @@ pub fn report(cluster: &mut Cluster) {
 fn report_of(cluster: &Cluster, node: u64) -> Option<Report> {
     let dice = &cluster.dice;
     let known = cluster.state().observations().get(&node);
-    let base = known.filter(|known| known.term == cluster.term && dice.percent(95));
+    let has_restarted = cluster.has_version_1() && !cluster.witnesses.contains_key(&node);
+    let base =
+        known.filter(|known| known.term == cluster.term && !has_restarted && dice.percent(95));
     let mut report = Report {
         node,
         seq: known.map_or(1, |known| known.seq + 1),
@@ -111,6 +122,7 @@ fn report_of(cluster: &Cluster, node: u64) -> Option<Report> {
                     revision: u64::MAX,
                     services: BTreeMap::new(),
                 }),
+                dns: dns_opinions(cluster),
                 ..SelfCheck::default()
             },
         );
@@ -158,9 +170,23 @@ fn report_of(cluster: &Cluster, node: u64) -> Option<Report> {
                 _ => report.waited = dice.pick(&[500, 7_000, 7_001]),
             }
         }
-        Some(Trouble::CutOff) | None => {}
+        Some(Trouble::CutOff | Trouble::Loses(_)) | None => {}
     }
     Some(report)
+}
+
+fn dns_opinions(cluster: &Cluster) -> BTreeMap<ServiceName, DnsOpinion> {
+    let opinions = [
+        DnsOpinion::Right,
+        DnsOpinion::Unattributed,
+        DnsOpinion::Incomplete("ns1 is silent".into()),
+        DnsOpinion::Wrong("ns1 answers us".into()),
+    ];
+    let services = cluster.state().services().iter();
+    services
+        .filter(|(_, service)| service.config().dns.is_some())
+        .map(|(name, _)| (name.clone(), cluster.dice.pick(&opinions)))
+        .collect()
 }
 
 fn next_run(cluster: &Cluster, node: u64, endpoint: &Endpoint, logged: Option<&LoggedRun>) -> Run {
@@ -177,7 +203,11 @@ fn next_run(cluster: &Cluster, node: u64, endpoint: &Endpoint, logged: Option<&L
         .get(&(endpoint.region.clone(), place.unwrap_or(0)))
         .copied()
         .unwrap_or(Health::Up);
-    let fails = health == Health::Down || cluster.troubles.get(&node) == Some(&Trouble::CutOff);
+    let fails = match cluster.troubles.get(&node) {
+        Some(Trouble::CutOff) => true,
+        Some(Trouble::Loses(region)) if endpoint.region.as_str() == *region => true,
+        _ => health == Health::Down,
+    };
     let outcome = if fails { Outcome::Fail } else { Outcome::Pass };
 
     let mut run = Run::new(endpoint.id, outcome, 1, dice.pick(&[1, 2, 3, 5, 5]));

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_core::{
-    Action, Cause, Epoch, InOutage, Intervention, Lag, Promotion, Replica, ReplicationSample,
-    RolloutChange, RolloutPlan, Service, ServiceName, Step, StepPhase, StepReport, Topic, Work,
+    Action, Cause, Epoch, InOutage, Intervention, Lag, Promotion, Recent, Replica,
+    ReplicationSample, Response, RolloutChange, RolloutPlan, Service, ServiceName, Step, StepPhase,
+    StepReport, Topic, Version, Work,
 };
 
 use super::cluster::Cluster;
+use super::dice::Dice;
 use super::probes::{Health, Trouble};
 use super::{files, leader, people, probes};
 use crate::fixture::History;
@@ -16,6 +18,7 @@ use crate::fixture::History;
 pub fn histories() -> Vec<History> {
     [
         ("half of the sites prove a probe", prove_by_half()),
+        ("a site is shut out from a probe", shut_out_site()),
         ("the outage ends before the approval", approve_late(&[])),
         (
             "the standby fails before the approval",
@@ -43,14 +46,23 @@ pub fn histories() -> Vec<History> {
 }
 
 fn prove_by_half() -> Cluster {
-    let mut cluster = Cluster::new(0);
+    let mut cluster = Cluster::with_sites("ab");
     let mut file = quick_file();
-    cluster.set_sites("ab");
     for host in 0..8 {
         file.regions[0].probes[0] = files::probe(format!("web{host}.example.com"));
         people::apply_file(&mut cluster, file.clone());
         cluster.troubles.insert(2, Trouble::CutOff);
         probes::report(&mut cluster);
+    }
+    cluster
+}
+
+fn shut_out_site() -> Cluster {
+    let mut cluster = Cluster::with_sites("abc");
+    people::apply_file(&mut cluster, quick_file());
+    cluster.troubles.insert(3, Trouble::Loses("eu"));
+    for _ in 0..8 {
+        pass(&mut cluster, 4_000);
     }
     cluster
 }
@@ -76,16 +88,7 @@ pub fn approve_late(down_at_approval: &[&str]) -> Cluster {
     }
     let mut cluster = at_rest(file);
     fail_only(&mut cluster, &["eu"]);
-    authorise(
-        &mut cluster,
-        "us",
-        Cause::Manual {
-            by: "ann".into(),
-            reason: String::new(),
-            overrides: BTreeSet::new(),
-            is_outage: false,
-        },
-    );
+    authorise(&mut cluster, "us", manual());
 
     fail_only(&mut cluster, down_at_approval);
     let epoch = cluster.any_service().newest_epoch();
@@ -129,12 +132,7 @@ fn drain_in_rollout() -> Cluster {
     decide(&mut cluster);
     settle(&mut cluster);
 
-    cluster.propose(Action::Drain {
-        region: "eu".parse().unwrap(),
-        by: "ann".into(),
-        reason: String::new(),
-        lasts: None,
-    });
+    drain(&mut cluster, "eu");
     decide(&mut cluster);
     cluster.propose(Action::Undrain {
         region: "eu".parse().unwrap(),
@@ -212,8 +210,14 @@ pub fn quick_file() -> Service {
 
 /// One voter, all regions up, and the records answer `eu`.
 pub fn at_rest(file: Service) -> Cluster {
-    let mut cluster = Cluster::new(0);
-    cluster.set_sites("a");
+    at_rest_in(Version::NEWEST, file)
+}
+
+pub fn at_rest_in(version: Version, file: Service) -> Cluster {
+    bring_to_rest(Cluster::new(Dice::new(0), "a", version), file)
+}
+
+pub fn bring_to_rest(mut cluster: Cluster, file: Service) -> Cluster {
     people::apply_file(&mut cluster, file);
     authorise(&mut cluster, "eu", Cause::Adopt);
     settle(&mut cluster);
@@ -222,7 +226,10 @@ pub fn at_rest(file: Service) -> Cluster {
 }
 
 pub fn start_rollout() -> Cluster {
-    let mut cluster = at_rest(quick_file());
+    roll_out(at_rest(quick_file()))
+}
+
+pub fn roll_out(mut cluster: Cluster) -> Cluster {
     let plan = RolloutPlan {
         to: "us".parse().unwrap(),
         steps: "25,100".parse().unwrap(),
@@ -238,17 +245,86 @@ pub fn start_rollout() -> Cluster {
 }
 
 pub fn fail_only(cluster: &mut Cluster, regions: &[&str]) {
-    cluster.health = regions
+    let probes: Vec<_> = regions
         .iter()
-        .map(|region| ((region.parse().unwrap(), 0), Health::Down))
+        .flat_map(|region| (0..3).map(|place| (*region, place)))
+        .collect();
+    fail_probes(cluster, &probes);
+}
+
+/// Each probe is named by its region and its place there. All others pass.
+pub fn fail_probes(cluster: &mut Cluster, probes: &[(&str, usize)]) {
+    cluster.health = probes
+        .iter()
+        .map(|(region, place)| ((region.parse().unwrap(), *place), Health::Down))
         .collect();
     cluster.wait(2_000);
     probes::report(cluster);
 }
 
-pub fn authorise(cluster: &mut Cluster, to: &str, cause: Cause) {
+pub fn authorise(cluster: &mut Cluster, to: &str, cause: Cause) -> Response {
     let intent = leader::intent(&cluster.any_service(), &to.parse().unwrap(), cause);
-    cluster.propose_as_person(Action::Authorise(intent));
+    cluster.propose_as_person(Action::Authorise(intent))
+}
+
+pub fn manual() -> Cause {
+    Cause::Manual {
+        by: "ann".into(),
+        reason: String::new(),
+        overrides: BTreeSet::new(),
+        is_outage: false,
+    }
+}
+
+pub fn drain(cluster: &mut Cluster, region: &str) {
+    cluster.propose(Action::Drain {
+        region: region.parse().unwrap(),
+        by: "ann".into(),
+        reason: String::new(),
+        lasts: None,
+    });
+}
+
+/// The probe often fails, but not in a row.
+pub fn degrade(cluster: &mut Cluster, region: &str, place: usize) {
+    let recent = Recent {
+        bad: 6,
+        lapses: 9,
+        windows: 5,
+    };
+    cluster
+        .health
+        .insert((region.parse().unwrap(), place), Health::Grey(recent));
+    pass(cluster, 2_000);
+}
+
+/// Time passes, and the nodes report.
+pub fn pass(cluster: &mut Cluster, millis: u64) {
+    cluster.wait(millis);
+    probes::report(cluster);
+}
+
+/// Decides and delivers what is due. Each decision must first withstand a withdrawal for which it has given no reason.
+pub fn follow(cluster: &mut Cluster) {
+    for _ in 0..3 {
+        let Some(intent) = cluster.state().due().into_iter().next() else {
+            return;
+        };
+        let primary = cluster.any_service().target().unwrap().clone();
+        cluster.propose(Action::Authorise(intent));
+        authorise(cluster, primary.as_str(), Cause::Withdraw);
+        settle(cluster);
+    }
+}
+
+pub fn intervene(cluster: &mut Cluster, intervention: Intervention) {
+    cluster.propose_as_person(Action::Intervene {
+        service: app(),
+        epoch: cluster.any_service().newest_epoch(),
+        intervention,
+        by: "ann".into(),
+        reason: String::new(),
+    });
 }
 
 pub fn decide(cluster: &mut Cluster) {

@@ -56,9 +56,8 @@ fn step_while_paused() -> Cluster {
 }
 
 fn revise_while_adopting() -> Cluster {
-    let mut cluster = Cluster::new(0);
+    let mut cluster = Cluster::with_sites("a");
     let mut file = quick_file();
-    cluster.set_sites("a");
     for _ in 0..3 {
         file.records[0].ttl += 10;
         people::apply_file(&mut cluster, file.clone());
