@@ -24,7 +24,7 @@ use std::thread;
 use fixture::History;
 
 /// Each commit with its cluster version.
-const RELEASES: [(&str, u32); 1] = [("1fcfdca", 0)];
+const RELEASES: [(&str, u32); 2] = [("1fcfdca", 0), ("a522db1", 1)];
 
 static LOGS: LazyLock<[(&str, Vec<History>); RELEASES.len()]> =
     LazyLock::new(|| RELEASES.map(|(release, _)| (release, fixture::read(release))));
