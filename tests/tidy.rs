@@ -16,6 +16,7 @@ const RULES: &[Rule] = &[
     nothing_is_unwrapped,
     text_has_one_way_in_and_out,
     each_thing_has_one_word,
+    slow_tests_name_their_tier,
 ];
 
 #[test]
@@ -134,6 +135,26 @@ fn nothing_is_unfinished(name: &str, text: &str) -> Vec<String> {
     wrong
         .map(|(i, word)| format!("{name}:{}: {word} is not finished work", i + 1))
         .collect()
+}
+
+/// `tests/run.sh` reads these texts, and would never run a test with another one.
+fn slow_tests_name_their_tier(name: &str, text: &str) -> Vec<String> {
+    let known = [
+        r#" = "tier: changed"]"#,
+        r#" = "tier: release"]"#,
+        r#" = "no test: "#,
+    ];
+    let mut wrong = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        if let Some(reason) = line.trim().strip_prefix("#[ignore")
+            && !known.iter().any(|start| reason.starts_with(start))
+        {
+            wrong.push(format!(
+                "{name}:{number}: write `tier: changed` or `tier: release`"
+            ));
+        }
+    }
+    wrong
 }
 
 fn only_the_store_names_its_engine(name: &str, text: &str) -> Vec<String> {
@@ -313,6 +334,12 @@ fn uses_plain_words(name: &str, text: &str) -> Vec<String> {
 fn each_rule_finds_what_it_looks_for() {
     let table: &[(Rule, &str, &str, usize)] = &[
         (files_say_what_they_are, "src/a.rs", "fn a() {}", 1),
+        (
+            slow_tests_name_their_tier,
+            "tests/a.rs",
+            "#[ignore]\n#[ignore = \"slow\"]\n#[ignore = \"tier: changed\"]",
+            2,
+        ),
         (
             text_has_one_way_in_and_out,
             "src/cli/a.rs",
@@ -640,20 +667,16 @@ fn expand_import(tree: &str, prefix: &str, paths: &mut Vec<String>) {
 }
 
 #[test]
-fn a_change_selects_the_tests_that_it_can_affect() {
+fn a_change_selects_the_slow_tests_that_it_can_affect() {
     let affected = |path: &str| {
-        let script = r#"echo "$0" | tests/affected | xargs"#;
-        let output = std::process::Command::new("sh")
-            .args(["-c", script, path])
+        let output = std::process::Command::new("tests/affected")
+            .arg(path)
             .output()
             .unwrap();
         String::from_utf8(output.stdout).unwrap()
     };
-    assert_eq!(
-        affected("src/providers/hetzner/mod.rs"),
-        "config suite:hetzner tidy unit:hetzner\n"
-    );
-    assert_eq!(affected("tests/dns/wildcards.rs"), "dns providers tidy\n");
-    assert_eq!(affected("src/core/lib.rs"), "everything tidy\n");
-    assert_eq!(affected("a-new-file"), "everything tidy\n");
+    assert_eq!(affected("src/providers/hetzner/mod.rs"), "*hetzner* fuzz\n");
+    assert_eq!(affected("tests/dns/wildcards.rs"), "dns providers\n");
+    assert_eq!(affected("src/core/lib.rs"), "*\n");
+    assert_eq!(affected("a-new-file"), "*\n");
 }

@@ -248,12 +248,12 @@ impl Nodes {
             .map(|node| node.grpc.to_string())
             .collect();
         let pki = self.directory.path().join("pki").display().to_string();
-        // `cargo run` builds `quorated` alone.
+        // `cargo demo` builds `quorated` alone.
         let quoratectl = std::env::current_exe()
             .ok()
             .map(|path| path.with_file_name("quoratectl"));
         let quoratectl = quoratectl.filter(|path| path.exists()).map_or_else(
-            || "cargo run --bin quoratectl --".to_owned(),
+            || "cargo run --features testing --bin quoratectl --".to_owned(),
             |path| path.display().to_string(),
         );
         let dig = format!("dig @{} -p {}", dns_server.ip(), dns_server.port());

@@ -19,7 +19,7 @@ fn each_fixture_gets_its_verdict_and_each_invariant_has_a_bad_one() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn a_fixture_in_the_wrong_place_is_found() {
     let dir = tempfile::tempdir().expect("a directory");
     for kind in ["good", "bad"] {
@@ -43,7 +43,7 @@ fn a_fixture_in_the_wrong_place_is_found() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn the_exit_code_is_the_verdict() {
     let (good, bad) = (
         format!("{FIXTURES}/good/a-run.edn"),
@@ -77,7 +77,7 @@ fn the_exit_code_is_the_verdict() {
 
 /// An empty history violates nothing, but proves nothing either.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn an_empty_history_cannot_be_judged() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("empty.edn");
@@ -95,7 +95,7 @@ fn an_empty_history_cannot_be_judged() {
 
 /// Wire format, witness and regions need no Jepsen.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn the_parts_without_jepsen_work() {
     let Some(ran) = clojure::run_main("quorate.selftest", &[]) else {
         return;
@@ -115,7 +115,7 @@ fn the_parts_without_jepsen_work() {
 
 /// Checks the rest without running Jepsen: files parse, names exist, and calls have the right number of arguments.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn the_jepsen_project_reads_and_its_names_exist() {
     let jepsen = concat!(env!("CARGO_MANIFEST_DIR"), "/jepsen");
     let names = format!("{jepsen}/test/jepsen-0.3.11.edn");
@@ -146,7 +146,7 @@ fn the_jepsen_project_reads_and_its_names_exist() {
 
 /// The Clojure decoder finds the same reports in a recording as the Rust one.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn two_decoders_read_the_same_recording() {
     let service = recording::service("app", 1, "1s", "");
     let mut world = recording::World::new(&[service], 1000);

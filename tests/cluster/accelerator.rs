@@ -41,7 +41,7 @@ fn check_history(fake: &FakeAccelerator, wanted: &[&[&str]]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn at_a_global_accelerator_a_death_turns_the_dials_and_a_lost_leader_leaves_them_to_its_successor()
  {
     let fake = FakeAccelerator::start().await;

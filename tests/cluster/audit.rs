@@ -27,7 +27,7 @@ fn line(entry: &Value) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn an_acknowledged_action_is_in_the_audit_log_though_the_leader_dies() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

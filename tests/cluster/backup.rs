@@ -151,7 +151,7 @@ async fn a_backup_becomes_a_cluster_again() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn other_files_are_refused_with_the_reason() {
     let mut cluster = Cluster::start(vec![Place::local(String::new())]);
     let file = cluster.dir().join("prod.backup");
@@ -197,7 +197,7 @@ fn other_files_are_refused_with_the_reason() {
 
 /// Runs the commands of `deploy/quorate-backup.service` as systemd would.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn the_timer_saves_a_backup_and_deletes_old_ones() {
     let cluster = Cluster::start(vec![Place::local(String::new())]);
     let unit = fs::read_to_string(

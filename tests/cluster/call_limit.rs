@@ -9,7 +9,7 @@ use crate::common::fake_cloudflare::{FakeCloudflare, TOKEN};
 const SERVICES: usize = 8;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn previews_checks_and_reads_of_all_nodes_leave_the_calls_for_a_failover() {
     let fake = FakeCloudflare::start(ZONE).await;
     let regions = Regions::start().await;

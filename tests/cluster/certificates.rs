@@ -156,7 +156,7 @@ async fn every_certificate_is_renewed_without_a_missed_probe() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn a_wrong_file_changes_nothing() {
     let mut cluster = Cluster::start(vec![Place::local(String::new()); 1]);
     let certificate = cluster.nodes[0].home().join("node-1.crt");
@@ -183,7 +183,7 @@ fn a_wrong_file_changes_nothing() {
 
 /// No node can write, because the file has a wrong key. Somebody corrects it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn corrected_credentials_are_used_after_a_reload() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -59,7 +59,7 @@ async fn another_node_delivers_what_the_leader_cannot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_failing_channel_is_reported_on_the_others() {
     let fake = FakeChannels::start().await;
     fake.take_down(CHAT);

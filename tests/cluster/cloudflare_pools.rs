@@ -48,7 +48,7 @@ fn is_at(fake: &FakeCloudflare, pool: &str, epoch: u64, within: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn at_cloudflares_load_balancers_where_a_late_write_is_undone() {
     let fake = FakeCloudflare::start(ZONE).await;
     fake.seed_pool("west", true);

@@ -137,7 +137,7 @@ pub fn lead(cluster: &Cluster, id: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn by_bind_from_a_leader_that_was_paused() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -211,7 +211,7 @@ async fn a_drill_says_what_would_stop_a_switch_and_writes_nothing() {
 
 /// Node 1 is complete, node 2 has a key without rights, and node 3 has no such provider.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn the_node_that_could_not_switch_is_found_before_it_leads() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -12,7 +12,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 const ROUNDS: u32 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn distance_and_a_paused_follower_cause_no_election() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -52,7 +52,7 @@ async fn distance_and_a_paused_follower_cause_no_election() {
 
 /// Quick elections need a short lease. Here each call to the DNS server takes longer than that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn distant_sites_write_to_a_slow_provider() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -79,7 +79,7 @@ async fn distant_sites_write_to_a_slow_provider() {
 
 /// No node can win an election here, and only the logs can say why.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_wrong_round_trip_is_logged() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -109,7 +109,7 @@ async fn a_wrong_round_trip_is_logged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn the_last_node_logs_that_it_has_no_leader() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -143,7 +143,7 @@ async fn the_last_node_logs_that_it_has_no_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_leader_without_followers_warns_once() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -158,7 +158,7 @@ async fn at_bind_when_a_region_falls_silent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn at_knot_when_a_region_refuses_connections() {
     let Some(server) = DnsServer::knot(ZONE, &["app"]) else {
         return;

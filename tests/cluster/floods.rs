@@ -31,14 +31,14 @@ const VIEWERS: usize = 4;
 const RETURN: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_flood_delays_no_failover() {
     // Other tests run at the same time and slow the cluster down, so only the long run compares times.
     let _ = flood(900).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn ten_thousand_connections_delay_no_failover() {
     let Some(Measured {
         usual,
@@ -155,7 +155,7 @@ fn run_aside(
 
 /// A viewer opens more connections than a node allows, and leaves them idle.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn idle_viewers_exhaust_no_node() {
     raise_descriptor_limit();
     let cluster = Cluster::start(vec![Place::local(String::new()); 1]);
@@ -227,7 +227,7 @@ fn current_term(cluster: &Cluster) -> u64 {
 
 /// 1,280 endpoints report long lists of failing dependencies, and another list each time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn long_lists_of_failing_dependencies_delay_no_failover() {
     let hosts = ["app", "s0", "s1", "s2", "s3", "s4"];
     let Some(server) = DnsServer::bind(ZONE, &hosts) else {

@@ -30,7 +30,7 @@ impl Drop for SmallDisk {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_node_with_a_full_disk_warns_and_ends_and_the_others_fail_over() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -85,7 +85,7 @@ async fn the_leader_has_a_wrong_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn the_clock_of_the_leader_is_off() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -100,7 +100,7 @@ async fn the_clock_of_the_leader_is_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn the_leader_loses_its_route_when_the_region_dies() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -111,7 +111,7 @@ async fn the_leader_loses_its_route_when_the_region_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn nothing_moves_if_no_node_can_write() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -75,7 +75,7 @@ fn hostile_service(servers: &[Server]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn hostile_health_endpoints_delay_no_failover() {
     let Some(server) = DnsServer::bind(ZONE, &["app", "hostile"]) else {
         return;

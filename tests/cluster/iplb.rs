@@ -44,7 +44,7 @@ fn edits(fake: &FakeOvh) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn at_ovhs_load_balancer_where_others_work_too() {
     let fake = FakeOvh::start(ZONE).await;
     let servers = [

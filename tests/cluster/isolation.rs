@@ -75,7 +75,7 @@ fn opinion<'a>(explained: &'a Value, region: usize, site: &str) -> &'a Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn one_site_that_cannot_reach_a_region_moves_nothing() {
     let Some(world) = World::start().await else {
         return;
@@ -184,7 +184,7 @@ fn stays(world: &World, span: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_leader_cut_off_from_its_peers_writes_nothing() {
     let Some(world) = World::start().await else {
         return;

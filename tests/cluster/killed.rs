@@ -19,7 +19,7 @@ fn seed() -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_leader_killed_at_any_instant_costs_time_only() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

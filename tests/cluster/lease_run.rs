@@ -8,7 +8,7 @@ use crate::cluster::without_records::{apply, place, service};
 use crate::common::cluster::{Cluster, make_person, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_lease_of_ten_seconds_outlasts_a_leader_but_not_the_majority() {
     let regions = Regions::start().await;
     let mut cluster = Cluster::start(vec![place(), place(), place()]);

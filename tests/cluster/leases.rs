@@ -114,7 +114,7 @@ impl Drop for Worker {
 
 /// West is cut off with its node, which leads until then. Nothing else fails there, and its worker goes on asking for the lease.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn workers_of_two_regions_never_hold_the_lease_at_once() {
     if !php_is_there() || !available("sqlite3", "sqlite3") {
         return;

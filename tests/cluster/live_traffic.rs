@@ -32,7 +32,7 @@ fn set_record(server: &DnsServer, value: &str) {
 
 /// Terraform, a lost journal, or a person with `nsupdate`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_record_that_was_changed_outside_is_followed_or_corrected() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -11,7 +11,7 @@ const SERVICES: usize = 100;
 const PATIENCE: Duration = Duration::from_mins(3);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_hundred_records_are_written_soon_after_the_first() {
     let names: Vec<String> = (0..SERVICES).map(|i| format!("app-{i}")).collect();
     let hosts: Vec<&str> = names.iter().map(String::as_str).collect();

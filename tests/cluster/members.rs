@@ -31,7 +31,7 @@ fn are(expected: &[(u64, &str)]) -> Vec<(u64, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_cluster_killed_whole_comes_back_as_it_was() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -246,7 +246,7 @@ fn sites(cluster: &Cluster) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn an_absent_peer_is_logged_once_and_not_at_every_attempt() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

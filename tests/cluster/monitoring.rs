@@ -49,7 +49,7 @@ fn wait_for_pages(prometheus: &Prometheus, alerts: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn alerts_and_panels_show_a_live_outage() {
     if !available("prometheus", "prometheus") {
         return;

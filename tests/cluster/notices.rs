@@ -20,7 +20,7 @@ struct Received {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_leader_that_dies_before_it_tells_anybody_loses_and_repeats_nothing() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -44,7 +44,7 @@ fn sees(cluster: &Cluster, active: &str, verdicts: [&str; 2]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn an_observed_service_is_never_written_until_its_mode_changes() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

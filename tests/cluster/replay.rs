@@ -43,7 +43,7 @@ fn replay(from: &str, policy: Option<&str>) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_recorded_outage_is_replayed_under_other_policies() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -160,7 +160,7 @@ impl Drop for Users {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn no_request_fails_and_no_step_is_lost_although_each_leader_dies() {
     if !available("haproxy", "haproxy") {
         return;
@@ -227,7 +227,7 @@ async fn no_request_fails_and_no_step_is_lost_although_each_leader_dies() {
 
 /// The guide's application counts its errors, so the guard sees that the new version is broken.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_broken_version_of_a_laravel_application_returns() {
     if !available("haproxy", "haproxy") || !php_is_there() {
         return;

@@ -44,7 +44,7 @@ async fn nameserver(zone: Zone) -> (FakeOvh, AbortOnDropHandle<()>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn at_route53_with_eight_others_racing_for_the_same_record() {
     if !dns_server::available("dig", "bind9-dnsutils") {
         return;

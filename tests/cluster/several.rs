@@ -15,7 +15,7 @@ use crate::common::powerdns_server::PowerDnsServer;
 
 /// The provider that does not answer is named before the operator's client gives up, and nothing is applied unasked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_service_whose_provider_hangs_needs_a_confirmation() {
     // Accepts connections and never answers.
     let mute = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -50,7 +50,7 @@ async fn a_service_whose_provider_hangs_needs_a_confirmation() {
 const SIX: [&str; 2] = ["2001:db8::10", "2001:db8::20"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_provider_that_hangs_delays_no_other_and_is_named() {
     let (Some(first), Some(second)) = (
         DnsServer::bind(ZONE, &["app"]),
@@ -129,7 +129,7 @@ async fn a_provider_that_hangs_delays_no_other_and_is_named() {
 
 /// One provider refuses every request and asks to wait for an hour.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_provider_that_asks_for_an_hour_delays_no_other_and_is_asked_again_after_a_minute() {
     let (Some(first), Some(second)) = (
         DnsServer::bind(ZONE, &["app"]),

@@ -304,7 +304,7 @@ async fn a_follower_moves_no_traffic_changes_nothing_and_takes_no_leadership() {
 
 /// Raft trusts its leader. The security guide says what follows from that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn on_the_leaders_machine_one_can_act_in_any_name() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -400,7 +400,7 @@ async fn on_the_leaders_machine_one_can_act_in_any_name() {
 
 /// Whether a leader lives or not, and whether the certificate is that of the leader or of a follower.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_copied_certificate_is_useless_without_the_store() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -478,7 +478,7 @@ async fn a_copied_certificate_is_useless_without_the_store() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_removed_node_neither_votes_nor_leads_nor_reads() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

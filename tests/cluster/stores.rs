@@ -80,7 +80,7 @@ fn processor_time(pid: u32) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_node_with_an_older_or_a_new_store_is_refused_until_it_is_replaced() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -190,7 +190,7 @@ async fn a_node_with_an_older_or_a_new_store_is_refused_until_it_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_leader_whose_state_differs_from_the_majority_is_refused() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

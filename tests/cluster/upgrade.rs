@@ -103,7 +103,7 @@ fn assert_releases_word_the_state_differently(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_rule_changes_when_all_nodes_know_it() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -9,7 +9,7 @@ use crate::common::cluster::{Cluster, EAST, SOON, WEST, ZONE, until};
 use crate::common::dns_server::DnsServer;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_window_blocks_automatic_switches_until_it_ends() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

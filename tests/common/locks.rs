@@ -1,4 +1,4 @@
-//! Locks that hold between threads and between processes, because cargo-nextest runs each test in a process of its own.
+//! Locks that hold between threads and between processes: the test programs run side by side.
 //!
 //! A lock ends when its file is dropped, or when its process ends.
 

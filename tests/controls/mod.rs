@@ -22,7 +22,7 @@ fn a_missing_fence_is_detected_by_the_model() {
 
 /// The model has neither reads nor a second service, and hardly any people. So it lacks the other rules.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn each_broken_rule_of_the_model_is_detected() {
     for (rule, invariants) in [
         (Sabotage::NoReadIndex, &[2][..]),

@@ -194,25 +194,25 @@ fn with_the_commit_fence(deployment: &mut Deployment, primary: Side) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn postgresql_with_the_port_fence_fails_no_query() {
     play(Kind::PostgreSql, 3, Fence::Port, with_the_port_fence);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn postgresql_with_the_commit_fence_fails_no_query() {
     play(Kind::PostgreSql, 1, Fence::Commit, with_the_commit_fence);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn mariadb_with_the_port_fence_fails_no_query() {
     play(Kind::MariaDb, 3, Fence::Port, with_the_port_fence);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn mariadb_with_the_commit_fence_fails_no_query() {
     play(Kind::MariaDb, 1, Fence::Commit, with_the_commit_fence);
 }

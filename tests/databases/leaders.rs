@@ -58,7 +58,7 @@ fn promotions(deployment: &Deployment) -> [usize; 2] {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn each_switch_promotes_once_whenever_its_leader_dies() {
     let Some(mut scenario) = Scenario::start(Kind::PostgreSql, 3, Settings::USUAL) else {
         return;

@@ -176,25 +176,25 @@ fn play(kind: Kind, fence: Fence) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn postgresql_with_the_port_fence_keeps_a_writer() {
     play(Kind::PostgreSql, Fence::Port);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn postgresql_with_the_commit_fence_keeps_a_writer() {
     play(Kind::PostgreSql, Fence::Commit);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn mariadb_with_the_port_fence_keeps_a_writer() {
     play(Kind::MariaDb, Fence::Port);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn mariadb_with_the_commit_fence_keeps_a_writer() {
     play(Kind::MariaDb, Fence::Commit);
 }

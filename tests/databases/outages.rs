@@ -6,7 +6,7 @@ use super::scenario::{LEASE_ALONE, Scenario};
 use crate::common::databases::{Kind, Settings, Side, Wait};
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn postgresql_has_one_writer_with_the_lease_and_two_without() {
     let Some(mut scenario) = Scenario::start(Kind::PostgreSql, 1, LEASE_ALONE) else {
         return;
@@ -49,7 +49,7 @@ pub fn without_the_lease_both_sides_write(scenario: &mut Scenario) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn mariadb_has_one_writer_in_a_planned_switch_and_in_an_outage() {
     let Some(mut scenario) = Scenario::start(Kind::MariaDb, 1, LEASE_ALONE) else {
         return;

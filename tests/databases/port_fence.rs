@@ -201,7 +201,7 @@ fn two_writers_without_the_fence(scenario: &mut Scenario) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn postgresql_has_one_writer_in_a_planned_switch_and_in_an_outage() {
     play(
         Kind::PostgreSql,
@@ -213,7 +213,7 @@ fn postgresql_has_one_writer_in_a_planned_switch_and_in_an_outage() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn faults_of_the_watchdog_leave_postgresql_one_writer() {
     play(
         Kind::PostgreSql,
@@ -227,19 +227,19 @@ fn faults_of_the_watchdog_leave_postgresql_one_writer() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn faults_of_machine_and_network_leave_postgresql_one_writer() {
     play(Kind::PostgreSql, &[reloaded_firewall, reboot, promises]);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn faults_leave_no_old_answer_of_postgresql() {
     play(Kind::PostgreSql, &[old_answers]);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn faults_of_the_watchdog_leave_mariadb_one_writer() {
     play(
         Kind::MariaDb,
@@ -253,13 +253,13 @@ fn faults_of_the_watchdog_leave_mariadb_one_writer() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn faults_of_machine_and_network_leave_mariadb_one_writer() {
     play(Kind::MariaDb, &[reloaded_firewall, reboot, promises]);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn faults_leave_no_old_answer_of_mariadb() {
     play(Kind::MariaDb, &[old_answers]);
 }

@@ -28,7 +28,7 @@ fn run_cases(script: &str, kind: Kind, fence: &str) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn postgresql_refuses_what_is_late_or_has_no_lease() {
     run_cases("programs", Kind::PostgreSql, "commit");
 }
@@ -54,19 +54,19 @@ fn postgresql_moves_or_names_its_inner_writers() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn postgresql_moves_or_names_its_inner_writers_under_the_commit_fence() {
     run_cases("inner_writers", Kind::PostgreSql, "commit");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn mariadb_moves_or_names_its_inner_writers() {
     run_cases("inner_writers", Kind::MariaDb, "port");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn mariadb_moves_or_names_its_inner_writers_under_the_commit_fence() {
     run_cases("inner_writers", Kind::MariaDb, "commit");
 }
@@ -77,43 +77,43 @@ fn postgresql_refuses_a_standby_that_could_not_write() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn postgresql_refuses_a_standby_that_could_not_write_under_the_commit_fence() {
     run_cases("standbys", Kind::PostgreSql, "commit");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn mariadb_refuses_a_standby_that_could_not_write() {
     run_cases("standbys", Kind::MariaDb, "port");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn mariadb_refuses_a_standby_that_could_not_write_under_the_commit_fence() {
     run_cases("standbys", Kind::MariaDb, "commit");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn postgresql_outlasts_a_restart_and_a_change_of_its_fence() {
     run_cases("restarts", Kind::PostgreSql, "commit");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn mariadb_outlasts_a_restart_and_a_change_of_its_fence() {
     run_cases("restarts", Kind::MariaDb, "commit");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn postgresql_switches_in_few_round_trips() {
     run_cases("round_trips", Kind::PostgreSql, "port");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn mariadb_switches_in_few_round_trips() {
     run_cases("round_trips", Kind::MariaDb, "port");
 }

@@ -1,4 +1,4 @@
-//! More faults of the watchdog, and an abort. Only `--long` runs them.
+//! More faults of the watchdog, and an abort.
 
 use std::fs;
 
@@ -40,7 +40,7 @@ fn faults_of_quoratectl_alone(scenario: &mut Scenario) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn postgresql_has_one_writer() {
     let Some(mut scenario) = Scenario::start(Kind::PostgreSql, 1, LEASE_ALONE) else {
         return;
@@ -50,7 +50,7 @@ fn postgresql_has_one_writer() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn mariadb_has_one_writer() {
     let Some(mut scenario) = Scenario::start(Kind::MariaDb, 1, LEASE_ALONE) else {
         return;

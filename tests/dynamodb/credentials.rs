@@ -159,7 +159,7 @@ async fn a_profile_of_sso_works_after_the_login() {
 
 /// The program's credentials last for 12 s, so the nodes need it again and again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_slow_credential_process_and_an_endpoint_in_the_environment_move_no_traffic() {
     let Some(world) = World::replicated().await else {
         return;
@@ -221,7 +221,7 @@ async fn a_slow_credential_process_and_an_endpoint_in_the_environment_move_no_tr
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_leader_without_credentials_hands_over_and_new_keys_are_reloaded() {
     let Some(world) = World::replicated().await else {
         return;

@@ -145,7 +145,7 @@ impl Stage {
 /// A replica 3 s behind blocks a switch that allows 2 s, and 1 s behind does not. The way back waits for the other
 /// replica.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_replica_too_far_behind_blocks_the_switch_until_it_has_caught_up() {
     let Some(world) = World::replicated().await else {
         return;
@@ -260,7 +260,7 @@ async fn the_evidence_of_a_failover_states_the_bound_of_lost_writes() {
 /// The active region's table was never reached. An unknown lag blocks the switch, and an operator may override that
 /// gate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn an_outage_before_the_first_measurement_blocks_the_switch() {
     let Some(world) = World::replicated().await else {
         return;

@@ -45,7 +45,7 @@ async fn items(server: &Ministack) -> i32 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn every_nodes_way_to_the_tables_is_looked_at_and_nothing_is_written() {
     let Some(world) = World::replicated().await else {
         return;

@@ -29,7 +29,7 @@ fn until_protected(stage: &Stage, is_protected: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn stalled_replication_ends_the_protection_with_a_notice_and_a_metric() {
     let Some(world) = World::replicated().await else {
         return;

@@ -85,7 +85,7 @@ fn failover() -> String {
 /// Flips a random bit of each byte; `QUORATE_SEED` draws others, `QUORATE_EVERY_BIT=1` flips all of them. If the content changed, the
 /// fault names bundle and field; if it is no longer JSON, or only its form changed, line and column.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn each_flipped_byte_is_located() {
     let seed = std::env::var("QUORATE_SEED")
         .ok()

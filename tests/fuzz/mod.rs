@@ -30,6 +30,7 @@ fn number(variable: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn every_decoder_survives() {
     let only = env::var("FUZZ_TARGET").ok();
     let chosen = |name: &str| only.as_deref().is_none_or(|only| only == name);
@@ -81,6 +82,7 @@ fn every_decoder_survives() {
 
 /// The driver must detect each kind of failure, or the test above would prove nothing.
 #[test]
+#[ignore = "tier: changed"]
 fn every_kind_of_failure_is_detected() {
     for (name, expected) in controls::EXPECTED {
         let patience = if expected == controls::HANGS {
@@ -107,7 +109,7 @@ fn every_kind_of_failure_is_detected() {
 
 /// Runs a decoder. Only the other tests start it, in a process of its own.
 #[test]
-#[ignore = "run by the other tests"]
+#[ignore = "no test: the others start it"]
 fn child_process() {
     if let Ok(name) = env::var(parent::TARGET) {
         child::run(&name);
@@ -116,6 +118,7 @@ fn child_process() {
 
 /// A node counts thousands of durations a minute, also if nobody ever reads its metrics.
 #[test]
+#[ignore = "tier: changed"]
 fn counted_durations_take_no_memory() {
     let ((), most, _) = bounds::measured(|| {
         metrics::install();

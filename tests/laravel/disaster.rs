@@ -37,7 +37,7 @@ fn service(networks: &[Relay; 2]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn traffic_sessions_and_jobs_move_although_the_table_and_the_leader_die_too() {
     if !php_is_there() {
         return;

@@ -58,7 +58,7 @@ fn is_up(cluster: &Cluster, region: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn the_record_leaves_a_region_whose_dynamodb_fails() {
     if !php_is_there() {
         return;

@@ -60,7 +60,7 @@ fn the_packages_own_tests_pass() {
 
 /// Every server hangs, is slow or refuses, one after the other.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn health_and_pages_agree_on_every_outage() {
     phpunit("--group=slow");
 }

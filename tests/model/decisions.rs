@@ -532,7 +532,7 @@ fn no_decision_leads_to_a_dead_region() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn no_decision_leads_to_a_dead_region_in_larger_worlds() {
     expect_no_violation(Limits {
         providers: 2,

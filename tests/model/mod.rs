@@ -87,7 +87,7 @@ const SMALL: Limits = Limits {
 };
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn three_nodes_three_terms_three_intents() {
     writes(
         "grade A, 3 terms, 3 intents",
@@ -174,7 +174,7 @@ fn grade_c_finds_and_undoes_a_late_write() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn grade_c_finds_and_undoes_late_writes() {
     writes(
         "grade C, 2 terms, 2 intents",
@@ -196,7 +196,7 @@ fn every_automatic_switch_has_a_quorum() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn every_automatic_switch_has_a_quorum_after_more_reports() {
     exhaust(
         "observations, 2 terms, 4 reports",
@@ -207,7 +207,7 @@ fn every_automatic_switch_has_a_quorum_after_more_reports() {
 
 /// Long enough for an opinion to expire.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn an_expired_opinion_makes_no_quorum() {
     exhaust(
         "observations that expire, 2 terms, 4 reports",

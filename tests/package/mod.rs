@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+use crate::common::dns_server::available;
+
 /// Servers and tools of the system live where an unprivileged PATH may not look.
 fn path() -> String {
     std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin"
@@ -95,7 +97,7 @@ fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn the_package_is_installed_and_removed() {
     live("chroot", |debian| {
         let mut command = Command::new("chroot");
@@ -106,7 +108,7 @@ fn the_package_is_installed_and_removed() {
 
 /// The same with systemd: the unit starts the node in its sandbox.
 #[test]
-#[ignore = "boots a machine"]
+#[ignore = "tier: changed"]
 fn systemd_runs_the_package() {
     live("systemd-nspawn", |debian| {
         let unit = "[Service]\nExecStart=/bin/bash /root/life.sh\nExecStopPost=/bin/systemctl --no-block poweroff\n\
@@ -124,4 +126,39 @@ fn systemd_runs_the_package() {
         command.arg(debian);
         command
     });
+}
+
+/// The tests in Python beside this file: lintian, the install script, and the scripts of a release.
+#[test]
+#[ignore = "tier: changed"]
+fn the_files_and_scripts_of_a_release_work() {
+    let tools = [
+        ("python3", "python3"),
+        ("curl", "curl"),
+        ("lintian", "lintian"),
+    ];
+    if !tools
+        .into_iter()
+        .all(|(tool, package)| available(tool, package))
+    {
+        return;
+    }
+    let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    let output = Command::new("python3")
+        .args([
+            "-B",
+            "-m",
+            "unittest",
+            "discover",
+            "--start-directory",
+            "tests/package",
+        ])
+        .env("QUORATE_PROGRAMS", programs)
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }

@@ -1,4 +1,4 @@
-"""The files of a release, packed once for all tests of this directory. `.ci/run packages` runs the tests."""
+"""The files of a release, packed once for all tests of this directory. `tests/run.sh package` runs the tests."""
 
 import atexit
 import functools

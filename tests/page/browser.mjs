@@ -2,7 +2,7 @@
 //
 // usage: node browser.mjs TOOLS SCREENSHOTS NAME=URL…
 // TOOLS has the npm packages. Each mistake is one line on standard output. The line `stop the node` asks for just that.
-// `QUORATE_BLESS=1 tests/run.sh --slow page::details` renews the picture of the README. Look at it before you commit it.
+// `QUORATE_BLESS=1 tests/run.sh page::details` renews the picture of the README. Look at it before you commit it.
 
 import { copyFile } from 'node:fs/promises';
 

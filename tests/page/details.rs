@@ -53,7 +53,7 @@ async fn the_details_look_right_in_a_browser() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn rarer_details_look_right_in_a_browser() {
     let outage = |fake: &Fake| fake.report(|_, region| region != EU);
     look_at(vec![

@@ -235,7 +235,7 @@ async fn the_longest_names_do_not_make_the_first_screen_large() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn each_of_a_thousand_services_is_found() {
     let routes = Routes::of(&fleet::calm(1_000));
     let began = Instant::now();
@@ -282,7 +282,7 @@ async fn one_failover_among_forty_is_on_the_first_screen() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn trouble_is_on_the_first_screen_at_every_size() {
     look_at(vec![
         ("1-calm", fleet::calm(1), "calm", "api-1"),

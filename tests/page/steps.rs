@@ -64,7 +64,7 @@ fn the_metric_of_a_hold_ends_with_it_and_the_times_stay() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn steps_look_right_in_a_browser() {
     let page = Page::serve(held().fake, Access::Local).await;
     let url = format!("steps=http://{}/#service=app", page.address);

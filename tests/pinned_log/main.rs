@@ -87,7 +87,7 @@ fn a_failure_names_the_first_entry_that_differs() {
 }
 
 #[test]
-#[ignore = "writes the new file that QUORATE_PIN_LOG names"]
+#[ignore = "no test: it writes the new file that QUORATE_PIN_LOG names"]
 fn pin_this_release() {
     let Some(path) = std::env::var_os("QUORATE_PIN_LOG").map(PathBuf::from) else {
         return eprintln!("nothing is written, because QUORATE_PIN_LOG names no file");

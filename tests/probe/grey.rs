@@ -227,13 +227,13 @@ fn expect_a_quiet_day(loss: [f64; 2]) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn nothing_moves_in_a_day_at_one_percent_loss() {
     expect_a_quiet_day([0.01, 0.0]);
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn nothing_moves_in_a_day_while_both_regions_are_equally_degraded() {
     for loss in [0.1, 0.3, 0.5] {
         expect_a_quiet_day([loss, loss]);

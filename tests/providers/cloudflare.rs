@@ -165,7 +165,7 @@ async fn fenced() -> (FakeCloudflare, Cloudflare) {
 /// Proves that the fake behaves like Cloudflare. Otherwise the tests would compare our client only with our own idea of
 /// it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn the_fake_passes_cloudflares_own_client() {
     let Some(bin) = python::environment(&["cloudflare==5.9.0"]) else {
         return;

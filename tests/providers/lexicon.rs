@@ -205,7 +205,7 @@ impl Subject for Stage {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn it_passes_every_case() {
     super::run_contract(subject().await).await;
 }
@@ -243,7 +243,7 @@ fn the_guide_and_the_program_name_the_tested_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_write_that_is_cut_at_any_step_is_completed() {
     let wanted = &ADDRESSES[1..];
     for (settings, steps) in [("", 3), ("update_in_place = false", 5)] {
@@ -276,7 +276,7 @@ async fn a_write_that_is_cut_at_any_step_is_completed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn wildcards_the_apex_and_each_type() {
     let Some(stage) = Stage::start("").await else {
         return;

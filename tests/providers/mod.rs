@@ -2,7 +2,7 @@
 //! too. The result is a table in the log of the test.
 //!
 //! A new provider adds a file with a [`contract::Subject`], and a line to `contracts!`. Tests of its own
-//! features are in the same file. `tests/run.sh --slow providers` runs all of them.
+//! features are in the same file. `tests/run.sh providers` runs all of them.
 
 mod book;
 mod budget;
@@ -52,23 +52,23 @@ contracts! {
     rfc2136_at_bind_passes_every_case: rfc2136::bind().await,
     cloudflare_passes_every_case: cloudflare::subject().await,
     ovh_passes_every_case: ovh::subject().await,
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     accelerator_passes_every_case: accelerator::subject().await,
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     cloudflare_pools_passes_every_case: cloudflare_pools::subject().await,
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     iplb_passes_every_case: iplb::subject().await,
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     powerdns_passes_every_case: powerdns::subject().await,
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     route53_passes_every_case: route53::subject().await,
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     webhook_passes_every_case: webhook::subject().await,
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     exec_passes_every_case: exec::subject(),
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     rfc2136_at_knot_passes_every_case: rfc2136::knot().await,
-    #[ignore = "slow: tests/run.sh --slow runs it"]
+    #[ignore = "tier: changed"]
     rfc2136_at_pdns_passes_every_case: rfc2136::powerdns().await,
 }
 
@@ -82,7 +82,7 @@ async fn run_contract(subject: Option<Box<dyn Subject>>) {
 /// A provider that ignores the expected reading must fail. It passes only the stale writes whose epoch
 /// is too old: the order of epochs refuses those, not the condition.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn the_contract_finds_a_provider_that_checks_nothing() {
     let Some(subject) = rfc2136::bind().await else {
         return;

@@ -18,6 +18,7 @@ until dig +short @192.0.2.53 app.example.com A | grep -qx 198.51.100.20; do slee
 
 /// After the set-up, two of three nodes are lost. They return while the third continues without them.
 #[test]
+#[ignore = "tier: changed"]
 fn the_set_up_and_a_recovery_work_as_written() {
     let Some(mut steps) = Steps::new() else {
         return;

@@ -7,7 +7,7 @@ use crate::common::dns_server::available;
 const PAGE: &str = "laravel-postgresql.md";
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn an_application_fails_over_with_its_database_and_returns() {
     if !Kind::PostgreSql.is_installed() || !available("composer", "composer") {
         return;

@@ -13,6 +13,7 @@ fn the_quickstart_ends_with_a_message_in_the_chat() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_new_user_tries_creates_and_keeps_a_cluster() {
     let Some(mut steps) = Steps::new() else {
         return;

@@ -213,7 +213,7 @@ fn the_generator_plays_every_event_and_its_text_reads_back() {
 
 /// A full run demands the same, and takes an hour to say so.
 #[test]
-#[ignore = "takes minutes: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn every_pair_meets_with_the_added_seeds() {
     let missing = |added: Vec<u64>| {
         let scripts: Vec<_> = (1..200).chain(added).map(generate).collect();

@@ -40,6 +40,7 @@ use std::time::{Duration, Instant};
 use quorate::core::Sabotage;
 
 use self::judges::known::KNOWN_FAULTS;
+use self::script::Script;
 
 /// The allocator of `quorated`. It also makes a world quicker.
 #[global_allocator]
@@ -104,18 +105,36 @@ fn random_worlds_have_only_known_faults() {
 }
 
 #[test]
-fn scripts_pass() {
+#[ignore = "tier: changed"]
+fn more_worlds_have_only_known_faults() {
+    explore::require_no_surprise(&explore::explore(2..=15), 0);
+}
+
+fn check_scripts(is_chosen: fn(&Script) -> bool) {
     let subjects = library::subjects()
         .into_iter()
         .filter(|subject| !["controls", "known_faults"].contains(&subject.as_str()));
     let entries: Vec<_> = subjects
         .flat_map(|subject| library::read(&subject))
+        .filter(|entry| is_chosen(&entry.script))
         .collect();
     assert!(
         entries.iter().all(|entry| entry.script.fails.is_none()),
         "only controls and known faults may fail"
     );
     library::check(entries);
+}
+
+#[test]
+fn scripts_with_one_voter_pass() {
+    check_scripts(|script| script.voters() == 1);
+}
+
+/// Heartbeats make a second of three voters five times as costly as one of a single voter.
+#[test]
+#[ignore = "tier: changed"]
+fn scripts_with_several_voters_pass() {
+    check_scripts(|script| script.voters() > 1);
 }
 
 #[test]
@@ -135,6 +154,7 @@ fn each_known_fault_still_fails_its_script() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn each_broken_rule_is_caught_and_each_invariant_has_one() {
     assert_eq!(
         report::subjects().find(|subject| report::controls_of(subject).is_empty()),

@@ -62,12 +62,13 @@ fn disasters(pauses: &[u64]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn traffic_moves_when_application_table_and_leader_die_together() {
     check(disasters(&[0]));
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn traffic_moves_with_any_pause_between_the_three_deaths() {
     check(disasters(&[
         0, 300, 900, 1_500, 2_100, 3_000, 5_000, 7_000, 12_000, 20_000,
@@ -82,6 +83,7 @@ fn traffic_moves_with_any_pause_between_the_three_deaths() {
 
 /// The leader dies at many moments of a failover, and of a person's switch.
 #[test]
+#[ignore = "tier: changed"]
 fn a_leader_that_dies_at_any_moment_of_a_switch_costs_only_time() {
     let failovers = (2_000..3_200).step_by(300).map(|at| ("down app eu", at));
     let switches = (50..450).step_by(100).map(|at| ("switch app us", at));
@@ -108,6 +110,7 @@ fn one_promotion(cause: &str, troubles: &str) -> String {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_switch_loses_a_leader_during_each_step() {
     let losses = STEPS
         .map(|step| format!("until done app has {step}\npower-off leader for 0.5\n"))
@@ -116,7 +119,7 @@ fn a_switch_loses_a_leader_during_each_step() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn a_switch_loses_one_leader_at_any_moment() {
     let mut scripts = vec![];
     for step in STEPS {
@@ -135,7 +138,7 @@ fn a_switch_loses_one_leader_at_any_moment() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn a_healthy_cluster_raises_no_notice_in_an_hour() {
     let script = "service app\nservice shop providers=b,c regions=3\nwait 3600\nexpect notices is none\ndown app us\nwithin 75 notices has not protected";
     check([script.to_owned()]);
@@ -143,7 +146,7 @@ fn a_healthy_cluster_raises_no_notice_in_an_hour() {
 
 /// The table in `deploy/guide/timing.md`.
 #[test]
-#[ignore = "takes minutes: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn short_outages_move_traffic_only_if_the_policy_says_so() {
     let restarts = "gone app eu for 0.5\nwait 5\n".repeat(3);
     let outages =

@@ -104,6 +104,7 @@ impl fmt::Display for Edn {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn values_are_written_as_edn() {
     let value = map([
         ("dead_for", vector([1_u64, 2])),

@@ -286,6 +286,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "tier: changed"]
     fn a_possible_order_is_found() {
         let ok = switch(10, 20, 0, 1, "south", Type::Ok);
         assert_eq!(
@@ -307,6 +308,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "tier: changed"]
     fn an_impossible_history_is_found() {
         let ok = switch(10, 20, 0, 1, "south", Type::Ok);
         assert!(

@@ -125,6 +125,7 @@ impl Partition {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_node_without_a_majority_is_isolated() {
     let voters = [1, 2, 3, 4];
     assert_eq!(alone(&voters, 2).isolated(&voters), [2]);

@@ -28,12 +28,13 @@ const CALL: Duration = Duration::from_secs(2);
 const SENDERS: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_follower_that_was_taken_over_disturbs_nothing() {
     attack(Duration::from_secs(15)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_follower_that_was_taken_over_disturbs_nothing_for_ten_minutes() {
     attack(Duration::from_mins(10)).await;
 }

@@ -29,6 +29,7 @@ fn from_environment(name: &str) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn faults_of_every_kind_violate_nothing() {
     let seconds = from_environment("TORTURE_SECONDS").unwrap_or(600);
     let seed = from_environment("TORTURE_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));

@@ -71,9 +71,15 @@ pub struct UnknownVersion(String);
 impl ClusterVersion {
     /// What a leader with this program proposes.
     pub fn proposed() -> Self {
+        let number = Version::known();
+        // Messages name it as the oldest release that can be a member.
+        let release = match number {
+            Version::V1 => "0.3.0",
+            _ => env!("CARGO_PKG_VERSION"),
+        };
         Self {
-            number: Version::known(),
-            release: env!("CARGO_PKG_VERSION").to_owned(),
+            number,
+            release: release.to_owned(),
         }
     }
 

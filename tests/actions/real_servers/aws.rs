@@ -28,7 +28,7 @@ const PACKAGES: [&str; 4] = [
 ];
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn only_a_replica_that_replicates_and_instances_that_serve_pass() {
     if let Some(bin) = python::environment(&PACKAGES) {
         run_cases("aws_states.py", &bin);
@@ -36,7 +36,7 @@ fn only_a_replica_that_replicates_and_instances_that_serve_pass() {
 }
 
 #[tokio::test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_replica_is_promoted_and_a_group_only_grows() {
     let Some(bin) = python::environment(&PACKAGES) else {
         return;

@@ -16,7 +16,7 @@ use crate::common::{conda, pki::Pki, servers::vacant};
 const ACTION: &str = "kubernetes-scale";
 
 #[tokio::test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_deployment_is_scaled_and_waited_for() {
     let (Some(bin), Some(etcd)) = (
         conda::program_of("kubernetes-server", "kube-apiserver", "1.34.3"),

@@ -89,7 +89,7 @@ impl Site {
 }
 
 #[tokio::test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn two_clusters_swap_their_roles() {
     if !Path::new(POSTGRESQL).exists() {
         return skip("postgresql-15 is not installed");

@@ -41,7 +41,7 @@ fn check_alarm_until_published(stage: &Stage, late: &Secondary) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_switch_is_not_complete_while_a_secondary_answers_the_dead_region() {
     let Some((dns, secondary)) = Dns::start_with_secondary() else {
         return;

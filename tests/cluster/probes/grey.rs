@@ -10,7 +10,7 @@ use crate::common::nginx::{nginx, write_chain};
 use crate::common::ports::free_port;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn every_second_request_fails_behind_a_load_balancer() {
     let Some(dns) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -49,7 +49,7 @@ async fn resolve(socket: UdpSocket, bind: SocketAddr, mood: watch::Receiver<Mood
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_resolver_that_fails_moves_nothing_and_a_name_that_fails_does() {
     let [low, high, ..] = std::process::id().to_le_bytes();
     let address = Ipv4Addr::new(127, 53, high, low);
@@ -133,7 +133,7 @@ fn run(command: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_lost_route_moves_nothing_and_an_unreachable_region_does() {
     let Some(net) = Net::build(1) else { return };
     let Some(dns) = DnsServer::bind_on(net.gateway(), ZONE, &["app"]) else {

@@ -6,7 +6,7 @@ use crate::cluster::stage::Health;
 use crate::common::netns::Cut;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_standby_must_be_up_for_the_sites_that_are_left() {
     let Some(mut world) = World::start().await else {
         return;

@@ -21,7 +21,7 @@ fn named(service: &str, name: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn the_regular_checks_find_what_would_stop_a_write_and_change_nothing() {
     let Some(bind) = DnsServer::bind(ZONE, &["app", "shop"]) else {
         return;

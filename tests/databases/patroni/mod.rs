@@ -32,7 +32,7 @@ fn search_path() -> Option<String> {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn the_program_refuses_what_is_late_or_would_leave_no_writer() {
     let (Some(search_path), Some(net)) = (search_path(), Net::build(1)) else {
         return;

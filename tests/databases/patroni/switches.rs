@@ -12,7 +12,7 @@ const DELAYED_COMMIT: &str = "DO $$ BEGIN \
     INSERT INTO numbers VALUES (2); END $$";
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn local_failovers_and_planned_switches_lose_nothing() {
     let Some(mut deployment) = Deployment::start() else {
         return;
@@ -101,7 +101,7 @@ fn judge_planned_switch(deployment: &mut Deployment) {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn stopped_watchdogs_let_no_old_answer_through() {
     let Some(mut deployment) = Deployment::start() else {
         return;
@@ -146,7 +146,7 @@ fn stopped_watchdogs_let_no_old_answer_through() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn a_region_without_watchdogs_stays_closed_through_its_own_failover_and_a_reboot() {
     let Some(mut deployment) = Deployment::start() else {
         return;
@@ -194,7 +194,7 @@ fn a_region_without_watchdogs_stays_closed_through_its_own_failover_and_a_reboot
 
 /// The control: the same outage and the same judge.
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn without_the_rules_both_regions_write() {
     let Some(mut deployment) = Deployment::start() else {
         return;

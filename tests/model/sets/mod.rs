@@ -139,7 +139,7 @@ macro_rules! models {
             }
 
             #[test]
-            #[ignore = "slow: tests/run.sh --long runs it"]
+            #[ignore = "tier: release"]
             fn keeps_them_in_larger_worlds() {
                 expect_no_violation($shape, LARGE, &$causes);
             }

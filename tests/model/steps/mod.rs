@@ -287,7 +287,7 @@ fn long_histories_keep_the_invariants() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn switches_survive_any_two_troubles() {
     for opening in [PLANNED, OUTAGE] {
         check(2, PATIENT, opening, &[ANY, ANY], &[]);
@@ -296,7 +296,7 @@ fn switches_survive_any_two_troubles() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn a_person_changes_course_twice_before_an_outage() {
     check(
         2,
@@ -308,7 +308,7 @@ fn a_person_changes_course_twice_before_an_outage() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn many_long_histories_keep_the_invariants() {
     walk(10_000, &[Fence::Commit], ANY);
 }

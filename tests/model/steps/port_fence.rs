@@ -150,7 +150,7 @@ fn long_histories_keep_one_writer() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn switches_keep_one_writer_with_two_troubles() {
     for opening in [PLANNED, OUTAGE] {
         check(
@@ -163,7 +163,7 @@ fn switches_keep_one_writer_with_two_troubles() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn many_more_histories_keep_one_writer() {
     walk(5_000, &[Port, Vouched, Incomplete], ANY);
 }

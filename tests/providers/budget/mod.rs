@@ -54,7 +54,7 @@ async fn fail_over_after(reading: Duration) -> (Duration, FakeCloudflare) {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn an_hour_of_200_services_on_one_token_delays_no_failover() {
     let (took, fake) = fail_over_after(HOUR).await;
     let most = fake.most_calls();
@@ -242,7 +242,7 @@ async fn calls_in_an_hour(provider: &str, count: usize) -> usize {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn the_calls_of_an_hour_grow_with_zones_and_not_with_services() {
     for provider in ["cloudflare", "ovh", "route53"] {
         let calls = [1, 20, 200].map(|count| {

@@ -143,7 +143,7 @@ async fn a_damaged_key_file_is_refused_and_not_quoted() {
 
 /// The chain reads the environment of the process, so each link needs a start of the node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn the_standard_chain_takes_the_variable_then_gclouds_login_then_the_machine() {
     let fake = FakeGoogle::start(ZONE).await;
     fake.put(WWW, "A", 60, &[EU]);

@@ -112,13 +112,13 @@ fn assert_has(text: &str, parts: &[&str]) {
 macro_rules! tests_of_every_cloud {
     ($fake:ty) => {
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        #[ignore = "slow: tests/run.sh --long runs it"]
+        #[ignore = "tier: changed"]
         async fn passes_the_contract_with_requests_that_follow_the_specification() {
             super::proofs::contract::<$fake>().await;
         }
 
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        #[ignore = "slow: tests/run.sh --long runs it"]
+        #[ignore = "tier: changed"]
         async fn the_official_client_passes_against_the_fake() {
             super::proofs::official_client::<$fake>().await;
         }
@@ -134,13 +134,13 @@ macro_rules! tests_of_every_cloud {
         }
 
         #[tokio::test(start_paused = true)]
-        #[ignore = "slow: tests/run.sh --long runs it"]
+        #[ignore = "tier: changed"]
         async fn an_hour_of_reads_delays_no_failover() {
             super::budget::an_hour::<$fake>().await;
         }
 
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        #[ignore = "slow: tests/run.sh --long runs it"]
+        #[ignore = "tier: changed"]
         async fn live_nodes_test_the_account_and_fail_over() {
             super::live::failover::<$fake>().await;
         }

@@ -48,7 +48,7 @@ pub(super) fn leader_last(stage: &Stage) -> [u64; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_region_dies_at_each_mixture_of_releases() {
     let Some(mut stage) = Stage::start(SECOND).await else {
         return;
@@ -91,7 +91,7 @@ async fn a_region_dies_at_each_mixture_of_releases() {
 
 /// The worst order at the worst moments.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_region_dies_whenever_the_leader_is_upgraded() {
     let Some(mut stage) = Stage::start(SECOND).await else {
         return;
@@ -129,7 +129,7 @@ async fn a_region_dies_whenever_the_leader_is_upgraded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn the_last_old_node_dies_with_the_region_and_returns() {
     let Some(mut stage) = Stage::start(SECOND).await else {
         return;
@@ -175,7 +175,7 @@ async fn the_last_old_node_dies_with_the_region_and_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_new_node_joins_an_old_cluster_and_a_backup_leads_back() {
     let Some(mut stage) = Stage::start(SECOND).await else {
         return;

@@ -77,13 +77,13 @@ async fn upgrade_with_kills(release: &'static str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_cluster_of_the_first_release_is_whole_after_killed_conversions() {
     upgrade_with_kills(FIRST).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_cluster_of_the_second_release_is_whole_after_killed_conversions() {
     upgrade_with_kills(SECOND).await;
 }

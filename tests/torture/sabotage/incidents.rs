@@ -41,7 +41,7 @@ fn a_nameserver_stays_behind(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn success_by_a_timeout_is_noticed() {
     detects_broken(
         Sabotage::ObservedByTimeout,
@@ -69,7 +69,7 @@ fn the_holder_dies(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn two_holders_of_the_lease_are_noticed() {
     detects_broken(Sabotage::NoLeaseWait, TIMING, the_holder_dies, &["18"]).await;
 }

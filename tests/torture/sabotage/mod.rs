@@ -148,7 +148,7 @@ fn a_cut_off_leader_is_read(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn stale_reads_are_noticed() {
     detects(
         Sabotage::StaleReads,
@@ -218,7 +218,7 @@ fn a_cut_off_leader_has_an_intent(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn writes_without_a_quorum_are_noticed() {
     detects(
         Sabotage::NoReadIndex,
@@ -268,7 +268,7 @@ fn two_sites_of_four_report_an_outage(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn a_quorum_of_those_that_report_is_noticed() {
     detects(
         Sabotage::QuorumOfReachable,
@@ -305,7 +305,7 @@ fn a_write_arrives_late(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 async fn writes_without_a_fence_are_noticed() {
     detects(Sabotage::NoFence, TIMING, a_write_arrives_late, &["6"]).await;
 }

@@ -83,7 +83,7 @@ fn an_outage_of_a_hundred_services_is_four_posts() {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: release"]
 fn an_outage_of_a_thousand_services_is_four_posts() {
     outage_and_way_back(1_000);
 }
