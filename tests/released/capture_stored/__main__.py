@@ -3,7 +3,8 @@
 usage: python3 -B tests/released/capture_stored PROGRAMS tests/fixtures/released/COMMIT/stored
 
 PROGRAMS is the directory with that release's `quorated` and `quoratectl`. Three nodes run on loopback until their log is long
-enough for a snapshot. The release's own programs check each file before the script ends.
+enough for a snapshot. The release's own programs check each file before the script ends. It needs curl, and root
+and nftables for a watchdog.
 
 | file | contents |
 |---|---|
@@ -24,15 +25,21 @@ import tempfile
 import threading
 import time
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+
 from cluster import NODES, Cluster
+from namespaces import isolate
 from service import Service
 from store import keep_store, write_json
 from stories import live
-from waiting import say, until
+from waiting import until
 from world import World
 
-# A node takes a snapshot after 10,000 entries. The early stories must fit between the two.
-EARLY_INDEX = 7_500
+# A node takes a snapshot at the second index. The early stories must fit between the two.
+EARLY_INDEX = 8_000
+SNAPSHOT_INDEX = 10_000
+# Longer than the TTL of the records. Incidents and drains change until that has passed.
+SETTLING_SECONDS = 45
 
 
 def youth(cluster, output):
@@ -52,18 +59,9 @@ def youth(cluster, output):
         raise RuntimeError("the young store has a snapshot")
 
 
-def growth(cluster, output):
-    """Fills the log with reports. Entries are cheapest while there are few services."""
-    cluster.start_all("100ms")
-    for index in range(500, EARLY_INDEX + 1, 500):
-        cluster.await_index(index, seconds=600, pause=5)
-        say(f"entry {index}")
-    cluster.stop_all()
-
-
 def early_era(cluster, output):
-    cluster.start_all("100ms")
-    cluster.ctl("unfreeze app")
+    cluster.start_all("500ms")
+    cluster.fill_log(EARLY_INDEX)
     live(cluster, "early")
     cluster.lead(cluster.members()["leader"] % 3 + 1)
     cluster.ctl("freeze --reason", "early maintenance of the provider")
@@ -71,6 +69,7 @@ def early_era(cluster, output):
     snapshot = cluster.home / "data-1/snapshot"
     if snapshot.exists():
         raise RuntimeError("the snapshot was taken before the early stories ended: lower EARLY_INDEX")
+    cluster.fill_log(SNAPSHOT_INDEX)
     until("node 1 has a snapshot", snapshot.exists, 600)
     cluster.stop_all()
 
@@ -78,7 +77,6 @@ def early_era(cluster, output):
 def late_era(cluster, output):
     # Each start of node 1 begins a segment, so the recording begins a little before it.
     tail_began = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 1))
-    # Fewer reports keep the tail small.
     cluster.start_all("500ms")
     cluster.lead(3)
     cluster.ctl("unfreeze")
@@ -92,6 +90,8 @@ def late_era(cluster, output):
 
     until("all sites agree", is_calm)
     Service(cluster, "mail").await_stalled()
+    # The backup, the answers and the store are of three moments, and must agree.
+    time.sleep(SETTLING_SECONDS)
     cluster.ctl("history export --since", tail_began, "--out", "recording", "--node", NODES[1])
     if not cluster.is_first_release:
         cluster.ctl("backup", output / "backup")
@@ -107,6 +107,7 @@ def late_era(cluster, output):
 def main():
     if len(sys.argv) != 3:
         sys.exit(__doc__)
+    isolate()
     programs, output = (pathlib.Path(os.path.abspath(argument)) for argument in sys.argv[1:])
     # Fixtures are never written again.
     output.mkdir(parents=True)
@@ -117,7 +118,7 @@ def main():
         cluster = Cluster(programs, home, world)
         stack.callback(cluster.stop_all)
         try:
-            for stage in (youth, growth, early_era, late_era):
+            for stage in (youth, early_era, late_era):
                 stage(cluster, output)
         except Exception:
             for log in sorted(home.glob("*.log")):

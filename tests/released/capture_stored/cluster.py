@@ -13,6 +13,10 @@ from world import WORLD
 NODES = {node: f"127.77.31.{node}:17700" for node in range(1, 6)}
 SITES = {1: "paris", 2: "frankfurt", 3: "dublin", 4: "madrid", 5: "oslo"}
 FOUNDERS = (1, 2, 3)
+# The certificate of every node has this name.
+ANY_NODE = "node.quorate.internal"
+# A frame of gRPC with an `UnfreezeRequest`.
+UNFREEZE_APP = b"\0\0\0\0\x05\x0a\x03app"
 
 # Commit 3003dda has other words for these commands.
 FIRST_WORDS = {
@@ -48,6 +52,7 @@ class Cluster:
         }
         self.is_first_release = self.run("quoratectl", "rollout", "--help").returncode != 0
         self.has_format_2 = self.run("quoratectl", "region", "--help").returncode == 0
+        self.has_version_1 = self.run("quoratectl", "server", "--help").returncode == 0
 
     def run(self, program, *arguments):
         return subprocess.run(
@@ -96,7 +101,7 @@ class Cluster:
                 asked = time.monotonic()
                 answer = until("a leader answers", lambda: self.look("verdict list"))
                 self.last_verdicts = (asked, {verdict["service"]: verdict for verdict in answer["verdicts"]})
-                time.sleep(0.2)
+                time.sleep(0.4)
             return self.last_verdicts[1]
 
     def configure(self, node, report, data):
@@ -115,6 +120,8 @@ class Cluster:
             key = "{self.home}/pki/node-{node}.key"
             [[control]]
             tcp = "{WORLD}"
+            interval = "4s"
+            timeout = "3900ms"
             [timing]
             report = "{report}"
         """
@@ -206,6 +213,21 @@ class Cluster:
             self.ctl("member lead", node)
         until(f"node {node} leads", lambda: self.members()["leader"] == node)
         self.await_leader()
+
+    def fill_log(self, index):
+        """Unfreezes `app` again and again, which changes only the audit log. `quoratectl` would take too long to start for each call."""
+        (self.home / "request").write_bytes(UNFREEZE_APP)
+        identity = ["--cacert", "pki/ca.crt", "--cert", self.environment["QUORATE_CERT"], "--key", self.environment["QUORATE_KEY"]]
+        while (members := self.members())["applied_index"] < index:
+            calls = min(1_000, index - members["applied_index"])
+            leader = NODES[members["leader"] or 1]
+            command = ["curl", "--no-progress-meter", "--noproxy", "*", "--http2", *identity]
+            # A node allows a person 32 open calls.
+            command += ["--parallel", "--parallel-max", "24"]
+            command += ["--connect-to", f"::{leader}", "--header", "Content-Type: application/grpc", "--data-binary", "@request"]
+            command += [f"https://{ANY_NODE}/quorate.v1.AdminService/Unfreeze"] * calls
+            subprocess.run(command, cwd=self.home, stdout=subprocess.DEVNULL, check=False)
+            say(f"{calls} calls after entry {members['applied_index']}")
 
     def await_index(self, index, **patience):
         until(f"node 1 applied entry {index}", lambda: self.members()["applied_index"] >= index, **patience)

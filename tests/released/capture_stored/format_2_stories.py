@@ -53,7 +53,7 @@ class TwoServers(Service):
 
     def probes(self, region: str) -> str:
         return ", ".join(
-            f'{{ http = "http://{WORLD}/{self.name}/{address}", address = "{address}", interval = "2s", timeout = "1900ms" }}'
+            f'{{ http = "http://{WORLD}/{self.name}/{address}", address = "{address}", interval = "4s", timeout = "3900ms" }}'
             for address in self.values("A", region)
         )
 

@@ -34,7 +34,7 @@ class Service:
 
     def probes(self, region):
         url = f"http://{WORLD}/{self.name}/{region}"
-        return f'{{ http = "{url}", interval = "2s", timeout = "1900ms", json = {{ "/status" = "UP" }} }}'
+        return f'{{ http = "{url}", interval = "4s", timeout = "3900ms", json = {{ "/status" = "UP" }} }}'
 
     def apply(self):
         text = f'# The service {self.name}.\nname = "{self.name}"\n'

@@ -27,6 +27,11 @@ def describe(cluster, evidence_file, *flags):
         description["regions"] = ask("region list")
         incidents = ask("history incidents", "--limit", 200)["incidents"]
         description["incidents"] = [ask("history incidents", incident["id"]) for incident in incidents]
+    if cluster.has_version_1:
+        description["servers"] = ask("server list")
+    # Only a quorum lists watchdogs, and a node alone gets a flag for stale reads.
+    if cluster.has_version_1 and not flags:
+        description["watchdogs"] = {name: ask("watchdog list", name) for name in names if name.startswith("guarded-")}
     return description
 
 

@@ -3,6 +3,7 @@
 import concurrent.futures
 
 import format_2_stories
+import version_1_stories
 from cluster import as_member
 from service import HOSTS, ManyProbes, Service
 from waiting import say
@@ -212,6 +213,8 @@ def live(cluster, era):
     stories += [spent_budget] if cluster.is_first_release else [rollouts, observation, revocations]
     if cluster.has_format_2:
         stories += format_2_stories.STORIES
+    if cluster.has_version_1:
+        stories += version_1_stories.STORIES
 
     def tell(story):
         try:

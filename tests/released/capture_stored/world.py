@@ -1,5 +1,6 @@
 """Everything outside the cluster: the regions, the provider's records, an action and a chat."""
 
+import concurrent.futures
 import http.server
 import json
 import sys
@@ -16,11 +17,16 @@ class World(http.server.ThreadingHTTPServer):
 
     def __init__(self):
         super().__init__(WORLD_ADDRESS, Answer)
+        self.threads = concurrent.futures.ThreadPoolExecutor(256)
         self.lock = threading.Lock()
         self.records = {}
         self.dead_paths = set()
         self.refused_services = set()
         self.endless_steps = set()
+
+    def process_request(self, request, client_address):
+        # On a busy machine, starting a thread for each probe takes so long that all regions look dead.
+        self.threads.submit(self.process_request_thread, request, client_address)
 
     def handle_error(self, request, client_address):
         # A node that stops closes its connections in the middle of a question.
