@@ -12,6 +12,7 @@ import urllib.request
 from pathlib import Path
 
 import since_1fcfdca
+import since_a522db1
 from world import HOST, REGIONS, SITES
 
 PATIENCE_SECONDS = 60
@@ -23,6 +24,9 @@ WORD_KEYS = {
     *("act", "action", "applied", "cause", "dry_run", "exit_code", "grade", "kind", "opinion", "outcome", "phase"),
     *("removed", "restored", "result", "role", "rule", "status", "subject", "verdict", "held_by", "blocked_by"),
 }
+
+# What these lists have depends on timing: the notes of a replay, and the findings of a service.
+FLEETING_LISTS = (".notes", ".verdict.findings", ".verdicts[].findings", ".services[].findings")
 
 # How 3003dda spells what later releases spell as the key.
 FIRST_SPELLINGS = {
@@ -55,8 +59,7 @@ def shape(value, path, word_keys=WORD_KEYS):
         return facts | {f"{path}: object"}
     facts = {f"{path}: {type_name(value)}"}
     if isinstance(value, list):
-        # Whether a replay has notes depends on the timing of the recording.
-        for item in [] if path.endswith(".notes") else value:
+        for item in [] if path.endswith(FLEETING_LISTS) else value:
             facts |= shape(item, f"{path}[]", word_keys)
     elif value is not None and (path.rsplit(".", 1)[-1] in word_keys or path == "err.error.reason"):
         facts.add(f"{path} = {json.dumps(value)}")
@@ -101,6 +104,7 @@ class Session:
         self.world = world
         self.is_first_release = release == "3003dda"
         self.is_since_1fcfdca = release not in ("3003dda", "7eae42b")
+        self.is_since_a522db1 = self.is_since_1fcfdca and release != "1fcfdca"
         self.sections = {}
         self.variables = {f"$m{node}": f"{node}={site}@{world.grpc[node]}" for node, site in SITES.items()}
         self.variables["$closed"] = f"{HOST}:{world.closed_port}"
@@ -149,6 +153,14 @@ class Session:
         """Notes a line that some releases refuse without `--yes`. Its change is made in either case."""
         if not succeeds(self.note(line, when)):
             self.run(f"{line} --yes", succeeds)
+
+    def note_finding(self, line, kind, findings_in):
+        """Notes a line, and the finding of this kind in its answer."""
+        answer = self.run(line, succeeds)
+        finding = next(finding for finding in findings_in(answer.json) if finding["kind"] == kind)
+        facts = {fact for fact in answer.facts() if not fact.startswith("out.findings[]")}
+        facts |= shape(finding, "finding", ("key", "kind", "severity", "condition", "is_planned"))
+        self.keep(self.spell(line), facts, f"with the finding {kind}")
 
     def note_verdicts_route(self, when):
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -403,6 +415,9 @@ def use_commands_since_7eae42b(session):
     session.note("pki revoke --person bob --reason test")
     session.note("pki revocations")
     session.note("pki reinstate --person bob")
+    if session.is_since_a522db1:
+        # The answer names the fence and the lease only once the record is adopted.
+        since_1fcfdca.await_verdict(session, "unread", lambda verdict: verdict["phase"] == "serving")
     session.note("service remove unread --yes")
     session.note("backup prod.backup")
     session.note("backup --check prod.backup")
@@ -474,9 +489,11 @@ def observe(world, release):
     if not session.is_first_release:
         steps.append(use_commands_since_7eae42b)
     steps.append(change_members)
-    # These come last and leave the earlier answers as they are, so that one run checks 7eae42b too.
+    # These come last and leave the earlier answers as they are, so that one run checks the earlier releases too.
     if session.is_since_1fcfdca:
         steps.append(since_1fcfdca.use_commands)
+    if session.is_since_a522db1:
+        steps.append(since_a522db1.use_commands)
     try:
         for step in [*steps, stop_cluster, run_demo]:
             step(session)

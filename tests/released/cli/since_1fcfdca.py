@@ -69,10 +69,10 @@ def is_at_rest(verdict: dict[str, Any]) -> bool:
     return verdict["phase"] == "serving" and all(region["sites_up"] == 3 for region in verdict["regions"])
 
 
-def create_service(session: Session, name: str, ending: str, west_keys: str = "") -> None:
+def create_service(session: Session, name: str, ending: str, west_keys: str = "", west_network: str = "192.0.2") -> None:
     """Its regions are west and east, with two servers each."""
     text = f'name = "{name}"\n[[record]]\nprovider = "main"\nzone = "example.test"\nname = "{name}"\ntype = "A"\nttl = 60\n'
-    for region, network, keys in (("west", "192.0.2", west_keys), ("east", "198.51.100", "")):
+    for region, network, keys in (("west", west_network, west_keys), ("east", "198.51.100", "")):
         addresses = [f"{network}.1", f"{network}.2"]
         text += f'[[region]]\nname = "{region}"\nvalues.A = {json.dumps(addresses)}\n{keys}\n'
         for address in addresses:

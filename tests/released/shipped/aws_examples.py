@@ -36,7 +36,7 @@ def facts(root: Path, copies: Path) -> Iterator[str]:
             aws.write_text(AWS)
             aws.chmod(0o755)
             aws.with_suffix(".calls").touch()
-            environment = {"PATH": f"{directory}:{os.defpath}", "ANSWER": answer}
+            environment = {"PATH": f"{directory}:{os.defpath}", "ANSWER": answer, "STATE_DIRECTORY": directory}
             environment |= {"QUORATE_CALL": call, "QUORATE_FROM": "west", "QUORATE_TO": "east"}
             program = root / "usr/share/doc/quorate/examples/actions" / name
             done = subprocess.run([program, *json.loads(arguments)], env=environment, stdout=subprocess.DEVNULL, check=False)

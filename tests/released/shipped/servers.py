@@ -2,6 +2,7 @@
 
 import getpass
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -34,7 +35,9 @@ class Server(ABC):
     read_only_query: str
     client: tuple[str, ...]
 
-    def __init__(self, host: str, port: int, copies: Path, cleanup: ExitStack) -> None:
+    def __init__(self, host: str, port: int, copies: Path, cleanup: ExitStack, fence: str = "") -> None:
+        """`fence` is the ending of the names of the settings: none for the commit fence."""
+        self.fence = fence
         self.host = host
         self.port = port
         self.copies = copies
@@ -89,7 +92,7 @@ class PostgreSql(Server):
 
     def start(self) -> None:
         self.beside |= {"PGHOST": str(self.home), "PGPORT": str(self.port), "PGUSER": "quorate"}
-        released = (self.copies / "postgresql.conf").read_text().replace("/run/postgresql", str(self.home))
+        released = (self.copies / f"postgresql{self.fence}.conf").read_text().replace("/run/postgresql", str(self.home))
         (self.home / "data/postgresql.conf").write_text(
             f"{released}listen_addresses = '{self.host}'\nport = {self.port}\nunix_socket_directories = '{self.home}'\n"
             "shared_buffers = 8MB\ndynamic_shared_memory_type = mmap\nfsync = off\n"
@@ -116,7 +119,7 @@ class MariaDb(Server):
 
     def configure(self) -> None:
         self.beside["MARIADB_DEFAULTS_FILE"] = f"{self.home}/my.cnf"
-        released = (self.copies / "mariadb.cnf").read_text()
+        released = (self.copies / f"mariadb{self.fence}.cnf").read_text()
         (self.home / "my.cnf").write_text(
             f"{released}user = {getpass.getuser()}\ndatadir = {self.home}/data\ntmpdir = {self.home}\n"
             f"bind_address = {self.host}\nport = {self.port}\nserver_id = {self.port}\nskip_name_resolve\n"
@@ -127,6 +130,9 @@ class MariaDb(Server):
     def start(self) -> None:
         (self.home / "init.sql").write_text(f"SET sql_log_bin = 0;\nGRANT ALL ON *.* TO quorate IDENTIFIED BY '{PASSWORD}';\n")
         options = (f"--defaults-file={self.home}/my.cnf", f"--init-file={self.home}/init.sql")
+        if self.fence:
+            options += tuple(re.findall(r"MYSQLD_OPTS=(\S+)", (self.copies / "mariadb-read-only.conf").read_text()))
         self.serve(signal.SIGKILL, "setpriv", "--pdeathsig", "KILL", "mariadbd", *options)
-        self.run(*self.client, given=(self.copies / "mariadb.sql").read_text())
-        until("the event runs", lambda: self.ask("SELECT IS_FREE_LOCK('quorate.watch_lease')") == "0")
+        self.run(*self.client, given=(self.copies / f"mariadb{self.fence}.sql").read_text())
+        if not self.fence:
+            until("the event runs", lambda: self.ask("SELECT IS_FREE_LOCK('quorate.watch_lease')") == "0")

@@ -18,6 +18,8 @@ from servers import PATIENCE_SECONDS, MariaDb, PostgreSql, Server, until
 
 
 class Switch:
+    fence = ""
+
     def __init__(self, kind: type[Server], root: Path, copies: Path, cleanup: ExitStack) -> None:
         self.root = root
         self.cleanup = cleanup
@@ -26,8 +28,8 @@ class Switch:
         self.facts: list[str] = []
         # On an address of its own, a server can have the default port.
         self.host = f"127.78.{random.randrange(256)}.{random.randrange(1, 255)}"
-        self.west = kind(self.host, kind.default_port, copies, cleanup)
-        self.east = kind(self.host, kind.default_port + 1, copies, cleanup)
+        self.west = kind(self.host, kind.default_port, copies, cleanup, self.fence)
+        self.east = kind(self.host, kind.default_port + 1, copies, cleanup, self.fence)
         self.west.start_with(self.east)
 
     def run(self, command: list[str], environment: dict[str, str]) -> subprocess.CompletedProcess[str]:
@@ -114,8 +116,50 @@ class Switch:
             self.note_command("rejoin HOST:PORT", self.west, "rejoin", f"{self.host}:{self.east.port}")
 
 
+class PortFenceSwitch(Switch):
+    """This also plays the watchdog, which gives orders to the agent."""
+
+    fence = "-port-fence"
+
+    def note_order(self, title: str, server: Server, order: str, expected: str) -> None:
+        """A watchdog repeats its order, so an agent may fail at first."""
+        environment = server.beside | {"QUORATE_SERVICE": "app", "QUORATE_REGION": "west", "QUORATE_PORTS": str(server.port)}
+
+        def answers() -> bool:
+            command = [f"{self.root}{self.program}", "agent"]
+            answer = subprocess.run(command, env=environment, input=f"{order}\n", stdout=subprocess.PIPE, text=True, check=False)
+            print(answer, file=sys.stderr)
+            return answer.stdout.strip() == expected
+
+        until(f"{title} answers `{order}` with {expected}", answers)
+        self.facts.append(f"{title} answers `{order}` with {expected}")
+
+    def play(self) -> None:
+        if isinstance(self.west, MariaDb):
+            self.note_command("rejoin HOST --discard", self.east, "rejoin", self.host, "--discard")
+        self.note_order("the primary", self.west, "look 1", "primary")
+        self.note_order("the primary", self.west, "write 1", "committed")
+        self.note_order("the replica", self.east, "stop 1", "replica")
+        until("the standby is connected", lambda: self.call("lag", QUORATE_CALL="check").returncode == 0)
+        self.note_call("a server that answers", "alive", QUORATE_CALL="check", QUORATE_TO="west")
+        self.note_call("a dead server", "alive", self.unused_address(listens=False), QUORATE_CALL="check", QUORATE_TO="west")
+
+        for action in ("fence", "catch-up", "promote"):
+            self.note_call("a run", action)
+        self.note_order("the old primary", self.west, "stop 2", "primary")
+        self.note_order("the new primary", self.east, "write 2", "committed")
+        self.facts.append(f"east is writable after the switch: {self.east.is_writable()}")
+        self.note_command("unfence", self.west, "unfence")
+        until("the old primary takes writes", self.west.is_writable)
+
+
 def facts(kind: type[Server], root: Path, copies: Path) -> list[str]:
-    with ExitStack() as cleanup:
-        switch = Switch(kind, root, copies, cleanup)
-        switch.play()
-    return [f"{kind.name} {fact}" for fact in switch.facts]
+    """One switch under each fence that the release has settings for."""
+    found = []
+    for way in (Switch, PortFenceSwitch):
+        if (copies / f"postgresql{way.fence}.conf").exists():
+            with ExitStack() as cleanup:
+                switch = way(kind, root, copies, cleanup)
+                switch.play()
+            found += [f"{kind.name}{way.fence} {fact}" for fact in switch.facts]
+    return found
