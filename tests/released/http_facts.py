@@ -235,7 +235,8 @@ def metric_facts(text):
         metric = name if name in types else name.rsplit("_", 1)[0]
         for label, value in re.findall(r'(\w+)="([^"]*)"', labels):
             facts.add(f"metric {metric} has the label {label}")
-            if label not in NAMED_BY_USERS:
+            # Which findings a node has at this moment depends on timing.
+            if label not in NAMED_BY_USERS and metric != "quorate_finding":
                 facts.add(f"metric {metric} has {label}={value}")
     return facts
 

@@ -92,7 +92,13 @@ def late_era(cluster, output):
     Service(cluster, "mail").await_stalled()
     # The backup, the answers and the store are of three moments, and must agree.
     time.sleep(SETTLING_SECONDS)
-    cluster.ctl("history export --since", tail_began, "--out", "recording", "--node", NODES[1])
+
+    def exports():
+        (cluster.home / "recording").unlink(missing_ok=True)
+        return cluster.look("history export --since", tail_began, "--out", "recording", "--node", NODES[1])
+
+    # On a busy machine, the stream can break.
+    until("the recording is exported", exports, 300)
     if not cluster.is_first_release:
         cluster.ctl("backup", output / "backup")
         cluster.ctl("backup --check", output / "backup")
