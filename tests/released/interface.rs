@@ -1,4 +1,5 @@
-//! Metrics, HTTP routes, the Laravel package and the shipped actions: every fact that held for a release holds today.
+//! Metrics, HTTP routes, the Laravel package, the shipped actions, and the files of machines: every fact that held for a
+//! release holds today.
 //!
 //! A script prints what a program may rely on, one fact a line. It wrote the fixtures from each release, and here it runs again.
 
@@ -7,7 +8,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::{RELEASES, fixture, has_format_1};
+use super::{RELEASES, fixture, has_version_1};
 use crate::common::databases::Kind;
 use crate::common::dns_server::available;
 use crate::common::seat::Seat;
@@ -111,22 +112,65 @@ fn the_laravel_package_of_each_release_is_kept() {
     );
 }
 
-#[test]
-fn the_installed_actions_work_with_the_settings_of_each_release() {
+/// Runs today's packaged actions against real databases that have the settings of a release.
+fn check_installed_actions(release: &str) {
     let has_tools =
         available("python3", "python3") && available("dpkg-deb", "dpkg") && available("jq", "jq");
     if !has_tools || !Kind::PostgreSql.is_installed() || !Kind::MariaDb.is_installed() {
         return;
     }
     let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    let mut script = Command::new("python3");
+    script
+        .args(["-B", "tests/released/shipped", "observe", release, ROOT])
+        .arg(programs);
+    check("shipped/facts", &[release], &output_of(&mut script));
+}
+
+#[test]
+fn the_installed_actions_work_with_the_settings_of_1fcfdca() {
+    check_installed_actions("1fcfdca");
+}
+
+#[test]
+#[ignore = "slow: tests/run.sh --long runs it"]
+fn the_installed_actions_work_under_both_fences_with_the_settings_of_later_releases() {
     for release in RELEASES
         .into_iter()
-        .filter(|release| !has_format_1(release))
+        .filter(|release| has_version_1(release))
+    {
+        check_installed_actions(release);
+    }
+}
+
+/// Whether this machine can play several, each with a firewall of its own.
+fn can_play_machines() -> bool {
+    let script = "PATH=$PATH:/usr/sbin:/sbin; hash python3 ip nft ss curl nsenter setpriv systemd-sysusers \
+        && unshare --net --mount --uts --pid --fork true";
+    let check = Command::new("bash").args(["-c", script]).output().unwrap();
+    if !check.status.success() {
+        let why = String::from_utf8_lossy(&check.stderr);
+        crate::common::skip(&format!("machines need root and tools: {}", why.trim()));
+    }
+    check.status.success()
+}
+
+#[test]
+#[ignore = "slow: tests/run.sh --long runs it"]
+fn the_cluster_files_and_watchdog_files_of_each_release_keep_their_meaning() {
+    if !can_play_machines() {
+        return;
+    }
+    let _seat = Seat::take();
+    let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    for release in RELEASES
+        .into_iter()
+        .filter(|release| has_version_1(release))
     {
         let mut script = Command::new("python3");
         script
-            .args(["-B", "tests/released/shipped", "observe", release, ROOT])
+            .args(["-B", "tests/released/machines", "observe", release])
             .arg(programs);
-        check("shipped/facts", &[release], &output_of(&mut script));
+        check("machines/facts", &[release], &output_of(&mut script));
     }
 }

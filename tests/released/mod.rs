@@ -14,11 +14,16 @@ mod upgrade;
 use std::path::{Path, PathBuf};
 
 /// The released commits, the oldest first.
-pub const RELEASES: [&str; 3] = ["3003dda", "7eae42b", "1fcfdca"];
+pub const RELEASES: [&str; 4] = ["3003dda", "7eae42b", "1fcfdca", "a522db1"];
 
 /// Whether a release is older than 0.2.0. Those have other rules, and neither drains, incidents, steps nor actions.
 fn has_format_1(release: &str) -> bool {
     matches!(release, "3003dda" | "7eae42b")
+}
+
+/// Whether a release is 0.3.0 or later. Its clusters have version 1, with drained servers, watchdogs and checks before a fence.
+fn has_version_1(release: &str) -> bool {
+    !has_format_1(release) && release != "1fcfdca"
 }
 
 /// A file or directory that a release wrote.

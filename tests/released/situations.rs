@@ -1,28 +1,42 @@
 //! Since format 2, the store of a release has work that is half done. Today's programs see it, and finish it.
 //!
-//! `capture_stored/format_2_stories.py` says how each situation came about.
+//! `format_2_stories.py` and `version_1_stories.py` in `capture_stored` say how each situation came about.
 
-use quorate::core::{Action, ActionAnswer, Response, RuleOutcome, StepReport};
+use std::fs;
+
+use quorate::core::{Action, ActionAnswer, Response, RuleOutcome, StepReport, Version};
+use quorate::raft::Backup;
 use serde_json::{Value, json};
 
 use super::stored::{ask, offline, open, serve, text, unpack};
-use super::{RELEASES, has_format_1};
+use super::{RELEASES, fixture, has_format_1, has_version_1};
 use crate::cli::World;
 
 /// The endings of the names of services: the snapshot has the early ones, and the log after it the late ones.
 const ERAS: [&str; 2] = ["early", "late"];
 
-/// Today's servers with the store of each such release.
-async fn worlds() -> Vec<World> {
-    let mut worlds = vec![];
-    for release in RELEASES
+/// The releases whose stores have these situations.
+fn releases() -> impl Iterator<Item = &'static str> {
+    RELEASES
         .into_iter()
         .filter(|release| !has_format_1(release))
-    {
-        worlds.push(serve(&open(unpack(release, "").path()).await).await);
+}
+
+fn releases_with_version_1() -> impl Iterator<Item = &'static str> {
+    releases().filter(|release| has_version_1(release))
+}
+
+/// Today's servers with the store of a release.
+async fn world_of(release: &str) -> World {
+    serve(&open(unpack(release, "").path()).await).await
+}
+
+fn passed() -> ActionAnswer {
+    ActionAnswer {
+        outcome: RuleOutcome::Pass,
+        detail: String::new(),
+        lag: None,
     }
-    assert!(!worlds.is_empty());
-    worlds
 }
 
 async fn verdict(world: &World, service: &str) -> Value {
@@ -59,6 +73,12 @@ impl Steps<'_> {
         })
     }
 
+    async fn pass_checks_before_fence(&self) {
+        let answers = ["fence", "promote"].map(|step| (step.parse().unwrap(), passed()));
+        let checked = StepReport::Checked(answers.into());
+        assert_eq!(self.report(checked).await, Response::Done);
+    }
+
     /// A new leader also starts a step again that was under way.
     async fn run(&self, step: &str) {
         let started = StepReport::Started(step.parse().unwrap());
@@ -69,11 +89,7 @@ impl Steps<'_> {
         let ended = StepReport::Ended {
             step: step.parse().unwrap(),
             attempt: serde_json::from_value(attempts).unwrap(),
-            answer: ActionAnswer {
-                outcome: RuleOutcome::Pass,
-                detail: String::new(),
-                lag: None,
-            },
+            answer: passed(),
         };
         assert_eq!(self.report(ended).await, Response::Done, "{step}");
     }
@@ -95,7 +111,8 @@ impl Steps<'_> {
 
 #[tokio::test]
 async fn a_store_has_several_active_regions_a_dropped_address_a_drain_and_incidents() {
-    for world in worlds().await {
+    for release in releases() {
+        let world = world_of(release).await;
         let regions = ask(&world, &["region", "list"]).await;
         for era in ERAS {
             let everywhere = format!("everywhere-{era}");
@@ -125,7 +142,8 @@ async fn a_store_has_several_active_regions_a_dropped_address_a_drain_and_incide
 
 #[tokio::test]
 async fn a_waiting_approval_and_a_step_under_way_are_finished_with_valid_evidence() {
-    for world in &worlds().await {
+    for release in releases() {
+        let world = &world_of(release).await;
         for era in ERAS {
             let asking = Steps {
                 world,
@@ -136,6 +154,9 @@ async fn a_waiting_approval_and_a_step_under_way_are_finished_with_valid_evidenc
                 "approval"
             );
             ask(world, &["switch", "approve", &asking.service]).await;
+            if has_version_1(release) {
+                asking.pass_checks_before_fence().await;
+            }
             asking.run("fence").await;
             asking.finish_from_promotion().await;
         }
@@ -157,5 +178,54 @@ async fn a_waiting_approval_and_a_step_under_way_are_finished_with_valid_evidenc
         let evidence = dir.path().join("evidence.json");
         ask(world, &["history", "evidence", "--out", text(&evidence)]).await;
         offline(&["history", "verify", text(&evidence)]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_store_and_a_backup_keep_their_cluster_version() {
+    for release in releases_with_version_1() {
+        let backup = Backup::decode(&fs::read(fixture(release, "stored/backup")).unwrap()).unwrap();
+        let young = open(unpack(release, "-young").path()).await;
+        let old = open(unpack(release, "").path()).await;
+        for kept in [backup, young, old] {
+            assert_eq!(kept.state().version().number, Version::V1, "{release}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_drain_of_a_server_is_there_and_can_be_ended() {
+    for release in releases_with_version_1() {
+        let world = world_of(release).await;
+        for (era, address) in ERAS.into_iter().zip(["192.0.2.50", "192.0.2.60"]) {
+            let service = format!("spared-{era}");
+            assert_eq!(
+                verdict(&world, &service).await["regions"][0]["dropped_addresses"],
+                json!([address])
+            );
+            let ended = ask(&world, &["server", "undrain", address]).await;
+            assert_eq!(ended["was_drained"], true);
+            assert_eq!(ended["returning"], json!([service]));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_paused_fence_is_there_and_its_silent_watchdogs_can_be_forgotten() {
+    for release in releases_with_version_1() {
+        let world = world_of(release).await;
+        for era in ERAS {
+            let service = format!("guarded-{era}");
+            ask(
+                &world,
+                &["watchdog", "forget", &service, "east", "db-1", "--yes"],
+            )
+            .await;
+
+            let list = ask(&world, &["watchdog", "list", &service]).await;
+            assert!(list["paused"].as_str().unwrap().contains("new network"));
+            assert_eq!(list["watchdogs"].as_array().unwrap().len(), 1);
+            assert_eq!(list["watchdogs"][0]["role"], "paused");
+        }
     }
 }

@@ -19,13 +19,23 @@ const CLUSTER: &str = "e2e";
 /// The endings of the names of the two stores: one with a snapshot, and one without.
 const AGES: [&str; 2] = ["", "-young"];
 /// Keys that describe the moment of an answer, or the name of a file, and not what was stored.
-const MOMENTARY: [&str; 3] = ["read", "since_ms", "file"];
-/// Keys that follow the clock in an incident without an end, a drain, or the lost writes of a switch that waits.
-const RUNNING: [&str; 4] = ["bound_ms", "duration_ms", "affected_ms", "ends_in_ms"];
+/// Findings are what the answering program makes of the other keys, in its own words.
+const MOMENTARY: [&str; 4] = ["read", "since_ms", "file", "findings"];
+/// Keys that follow the clock in an incident without an end, a drain, a silent watchdog, or the lost writes of a switch that waits.
+const RUNNING: [&str; 6] = [
+    "bound_ms",
+    "duration_ms",
+    "affected_ms",
+    "ends_in_ms",
+    "seen_ms_ago",
+    "committed_ms_ago",
+];
 /// How far the clock may have gone between the release's answers and its store or backup.
 const CLOCK_TOLERANCE_MS: u64 = 60_000;
 /// Keys of 3003dda with their successors.
 const RENAMED: [(&str, &str); 3] = [("trouble", "stalled"), ("act", "action"), ("holes", "gaps")];
+/// How many entries the audit log keeps.
+const AUDIT_LIMIT: usize = 1_000;
 /// The exit code for evidence that does not verify.
 const INVALID: i32 = 8;
 
@@ -118,7 +128,7 @@ pub(super) async fn offline(args: &[&str]) -> Value {
         .json()
 }
 
-/// Asks what the release was asked for `expected.json`, except for members, regions and incidents.
+/// Asks what the release was asked for `expected.json`, except for members, regions, servers, watchdogs and incidents.
 async fn describe(world: &World) -> Value {
     let services = ask(world, &["service", "list"]).await;
     let (mut switches, mut sources) = (Map::new(), Map::new());
@@ -220,11 +230,20 @@ async fn assert_whole(backup: &Backup, then: &Value, what: &str) {
     assert_eq!(members, members_then, "{what}");
 
     let world = serve(backup).await;
-    if let Some(regions) = then.get("regions") {
+    for (part, command) in [("regions", "region"), ("servers", "server")] {
+        if let Some(list) = then.get(part) {
+            assert_contains(
+                &ask(&world, &[command, "list"]).await,
+                list,
+                &format!("{what}, {part}"),
+            );
+        }
+    }
+    for (service, list) in then["watchdogs"].as_object().into_iter().flatten() {
         assert_contains(
-            &ask(&world, &["region", "list"]).await,
-            regions,
-            &format!("{what}, regions"),
+            &ask(&world, &["watchdog", "list", service.as_str()]).await,
+            list,
+            &format!("{what}, watchdogs of {service}"),
         );
     }
     for incident in then["incidents"].as_array().into_iter().flatten() {
@@ -515,6 +534,9 @@ async fn assert_restored(data: &Path, release: &str) {
     for list in then["switches"].as_object_mut().unwrap().values_mut() {
         cancel_steps(&mut list["switches"][0]);
     }
+    // In a full audit log, the entry of the restore pushes the oldest one out.
+    let entries = then["audit"]["entries"].as_array_mut().unwrap();
+    entries.truncate(AUDIT_LIMIT - 1);
     assert_eq!(
         restored
             .members()

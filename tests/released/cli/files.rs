@@ -10,10 +10,10 @@ use quorate::service_file;
 use super::read_fixture;
 use crate::cli::fake::Pki;
 use crate::cli::{World, run};
-use crate::released::{RELEASES, fixture};
+use crate::released::{RELEASES, fixture, has_format_1};
 
 /// The secrets that the examples name.
-const SECRETS: [&str; 24] = [
+const SECRETS: [&str; 25] = [
     "tsig",
     "key-secret",
     "ovh-application-key",
@@ -33,6 +33,7 @@ const SECRETS: [&str; 24] = [
     "health-token",
     "chat-url",
     "pagerduty-key",
+    "smtp-password",
     "workers.token",
     "ops.authorization",
     "patroni.authorization",
@@ -118,6 +119,8 @@ fn the_node_files_of_each_release_open() {
         ("7eae42b", "example.node.toml", vec![]),
         ("1fcfdca", "quickstart.node.toml", vec![]),
         ("1fcfdca", "example.node.toml", vec![]),
+        ("a522db1", "quickstart.node.toml", vec![]),
+        ("a522db1", "example.node.toml", vec![]),
     ] {
         let (config, warnings) = parse_node(&read_fixture(release, file)).expect(file);
         assert_eq!(config.node.cluster.to_string(), "prod");
@@ -173,8 +176,15 @@ fn uncomment(text: &str, start: &str, mark: &str) -> String {
     uncommented
 }
 
-/// Adds sections to the example of 1fcfdca. The certificates and programs that they name are replaced by ones that exist.
-fn assert_node_takes(sections: &str, pki: &Pki) {
+/// The releases that ship actions, and show them in their examples.
+fn releases_with_actions() -> impl Iterator<Item = &'static str> {
+    RELEASES
+        .into_iter()
+        .filter(|release| !has_format_1(release))
+}
+
+/// Adds sections to the example of a release. The certificates and programs that they name are replaced by ones that exist.
+fn assert_node_takes(release: &str, sections: &str, pki: &Pki) {
     let mut sections = sections.to_owned();
     for (named, existing) in [
         ("internal-ca.pem", "ca.crt"),
@@ -191,40 +201,44 @@ fn assert_node_takes(sections: &str, pki: &Pki) {
     for program in ["workers", "rds", "auto-scaling"] {
         sections = sections.replace(&format!("/usr/local/lib/quorate/{program}"), "/bin/true");
     }
-    let text = read_fixture("1fcfdca", "example.node.toml") + &sections;
-    assert_eq!(parse_node(&text).err(), None, "{sections}");
+    let text = read_fixture(release, "example.node.toml") + &sections;
+    assert_eq!(parse_node(&text).err(), None, "{release}: {sections}");
 }
 
 #[test]
-fn the_other_sections_that_the_example_of_1fcfdca_has_as_comments_open() {
-    let example = read_fixture("1fcfdca", "example.node.toml");
+fn the_other_sections_that_an_example_has_as_comments_open() {
     let pki = Pki::new("prod");
-    for start in ["[probes.", "[notify.", "[action."] {
-        assert_node_takes(&uncomment(&example, start, "# "), &pki);
+    for release in releases_with_actions() {
+        let example = read_fixture(release, "example.node.toml");
+        for start in ["[probes.", "[notify.", "[action."] {
+            assert_node_takes(release, &uncomment(&example, start, "# "), &pki);
+        }
     }
 }
 
 #[test]
-fn the_example_actions_of_1fcfdca_open_with_their_steps() {
+fn the_example_actions_of_each_release_open_with_their_steps() {
     let pki = Pki::new("prod");
-    for (name, steps) in [
-        ("patroni.toml", 4),
-        ("kubernetes.toml", 1),
-        ("rds", 2),
-        ("auto-scaling", 1),
-    ] {
-        let example = fs::read_to_string(fixture("1fcfdca", "shipped").join(name)).unwrap();
-        if example.starts_with("#!") {
-            assert_node_takes(&uncomment(&example, "[action.", "#   "), &pki);
-        } else {
-            assert_node_takes(&example, &pki);
-        }
+    for release in releases_with_actions() {
+        for (name, steps) in [
+            ("patroni.toml", 4),
+            ("kubernetes.toml", 1),
+            ("rds", 2),
+            ("auto-scaling", 1),
+        ] {
+            let example = fs::read_to_string(fixture(release, "shipped").join(name)).unwrap();
+            if example.starts_with("#!") {
+                assert_node_takes(release, &uncomment(&example, "[action.", "#   "), &pki);
+            } else {
+                assert_node_takes(release, &example, &pki);
+            }
 
-        let text =
-            read_fixture("1fcfdca", "init.service.toml") + &uncomment(&example, "[[", "#   ");
-        let (service, _) =
-            service_file::parse(&text).unwrap_or_else(|problems| panic!("{name}: {problems}"));
-        assert_eq!(service.steps.len(), steps, "{name}");
+            let text =
+                read_fixture(release, "init.service.toml") + &uncomment(&example, "[[", "#   ");
+            let (service, _) = service_file::parse(&text)
+                .unwrap_or_else(|problems| panic!("{release}: {name}: {problems}"));
+            assert_eq!(service.steps.len(), steps, "{release}: {name}");
+        }
     }
 }
 

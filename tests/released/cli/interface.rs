@@ -77,6 +77,11 @@ fn commands_and_flags_of_1fcfdca_are_accepted() {
 }
 
 #[test]
+fn commands_and_flags_of_a522db1_are_accepted() {
+    assert_kept("commands", "a522db1", &Facts::default());
+}
+
+#[test]
 fn exit_codes_and_json_of_3003dda_are_kept() {
     assert_kept(
         "session",
@@ -86,12 +91,14 @@ fn exit_codes_and_json_of_3003dda_are_kept() {
 }
 
 #[test]
-fn exit_codes_and_json_of_7eae42b_and_1fcfdca_are_kept() {
-    // The later session has every line of the earlier one, so one cluster serves both.
-    let Some(today) = observe("session", "1fcfdca") else {
+fn exit_codes_and_json_of_7eae42b_and_later_releases_are_kept() {
+    // The latest session has every line of the earlier ones, so one cluster serves all.
+    let [_, releases @ ..] = RELEASES;
+    let [.., latest] = RELEASES;
+    let Some(today) = observe("session", latest) else {
         return;
     };
-    for release in ["7eae42b", "1fcfdca"] {
+    for release in releases {
         assert_kept_in(&today, "session", release, &Facts::default());
     }
 }

@@ -2,6 +2,7 @@
 
 mod killed;
 mod rolling;
+mod same_version;
 mod stage;
 mod stopped;
 mod unfinished;

@@ -20,6 +20,7 @@ use crate::common::dns_server::DnsServer;
 pub const FIRST: &str = "3003dda";
 pub const SECOND: &str = "7eae42b";
 pub const THIRD: &str = "1fcfdca";
+pub const FOURTH: &str = "a522db1";
 /// The node of this release.
 pub const TODAY: &str = env!("CARGO_BIN_EXE_quorated");
 /// What a node logs at the entry that converts its state.

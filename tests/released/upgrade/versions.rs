@@ -11,7 +11,7 @@ use crate::common::fake_channels::{CHAT, FakeChannels, PAGER};
 const TAKE: &[&str] = &["cluster", "version", "--take", "--yes"];
 const HOLD: &[&str] = &["cluster", "version", "--hold", "--reason", "the sale"];
 
-fn go_back(stage: &mut Stage, id: u64) {
+pub(super) fn go_back(stage: &mut Stage, id: u64) {
     let program = stage.old_node();
     let node = stage.cluster.node(id);
     node.terminate();
@@ -21,7 +21,7 @@ fn go_back(stage: &mut Stage, id: u64) {
 
 /// The active region dies just before a node gets another program.
 #[track_caller]
-fn fail_over_during(stage: &mut Stage, change: fn(&mut Stage, u64), id: u64) {
+pub(super) fn fail_over_during(stage: &mut Stage, change: fn(&mut Stage, u64), id: u64) {
     let outage = stage.begin_outage();
     change(stage, id);
     let took = outage.end(stage);
@@ -38,12 +38,12 @@ fn change_all(stage: &mut Stage, change: fn(&mut Stage, u64)) {
     }
 }
 
-fn version(stage: &Stage) -> Value {
+pub(super) fn version(stage: &Stage) -> Value {
     stage.cluster.ctl(&["cluster", "version"]).ok()["version"].clone()
 }
 
 /// Runs a command that writes a file, and returns the file's path.
-fn save(stage: &Stage, command: &[&str], name: &str) -> String {
+pub(super) fn save(stage: &Stage, command: &[&str], name: &str) -> String {
     let file = stage.cluster.dir().join(name).display().to_string();
     stage.cluster.ctl(&[command, &[&file]].concat()).ok();
     file

@@ -1,0 +1,31 @@
+//! Nodes of 0.3.0 and of this release share cluster version 1, so they have equal states, and a node can go back.
+
+use super::rolling::{leader_last, upgrade};
+use super::stage::{FOURTH, Stage};
+use super::versions::{fail_over_during, go_back, save, version};
+use crate::common::cluster::run_quoratectl;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn a_cluster_of_version_1_fails_over_at_each_mixture_and_can_go_back() {
+    let Some(mut stage) = Stage::start(FOURTH).await else {
+        return;
+    };
+    let [first, old, leader] = leader_last(&stage);
+    fail_over_during(&mut stage, upgrade, first);
+    fail_over_during(&mut stage, upgrade, leader);
+
+    // Each release applies what the other one proposes.
+    for id in [old, first] {
+        stage.old_until_ok(&["member", "lead", &id.to_string()]);
+        stage.fail_over();
+        stage.cluster.check_hashes();
+    }
+
+    fail_over_during(&mut stage, upgrade, old);
+    assert_eq!(version(&stage)["current"], 1);
+    let backup = save(&stage, &["backup"], "upgraded.backup");
+    run_quoratectl(&stage.old_ctl(), &["backup", "--check", &backup]).ok();
+
+    fail_over_during(&mut stage, go_back, first);
+}
