@@ -7,6 +7,7 @@ use crate::common::dns_server::available;
 const FOLDER: &str = "deploy/monitoring";
 
 #[test]
+#[ignore = "tier: changed"]
 fn the_alerts_wake_people_when_they_should() {
     if !available("promtool", "prometheus") {
         return;
@@ -59,6 +60,7 @@ fn sources(folder: &Path) -> String {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn the_alerts_and_the_dashboard_name_metrics_that_exist() {
     let exported = metrics(&sources(Path::new("src")));
     let mut count = 0;

@@ -11,6 +11,7 @@ use crate::common::dns_server::DnsServer;
 const POLICY: &str = "fall = 1\nrise = 1\nsteady = '100ms'\ndatabase_probe = 'alive'\n";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn only_the_actions_own_failure_moves_traffic() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -65,6 +66,7 @@ async fn only_the_actions_own_failure_moves_traffic() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_probe_that_never_passed_holds_no_failover_and_its_evidence_is_sound() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -98,6 +100,7 @@ fn verify_history(cluster: &Cluster) {
 
 #[cfg(feature = "testing")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_key_stays_out_of_the_log_until_the_version_is_taken() {
     use quorate::proto::v1::{ApplyServiceRequest, admin_service_client::AdminServiceClient};
     use quorate::tls::ANY_NODE;

@@ -40,6 +40,7 @@ fn drill(cluster: &Cluster, subjects: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_node_checks_its_actions_and_takes_a_running_one_with_it() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -126,6 +127,7 @@ async fn a_node_checks_its_actions_and_takes_a_running_one_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_guard_is_an_action_or_a_program_of_its_name() {
     let regions = Regions::start().await;
     let records = tempfile::tempdir().unwrap();

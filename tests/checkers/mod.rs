@@ -9,6 +9,7 @@ use quorate::recording::{Decoder, Item, Record};
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/jepsen/test/fixtures");
 
 #[test]
+#[ignore = "tier: changed"]
 fn each_fixture_gets_its_verdict_and_each_invariant_has_a_bad_one() {
     let Some(ran) = clojure::run_checkers(&["--fixtures", FIXTURES]) else {
         return;

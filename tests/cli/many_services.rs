@@ -111,6 +111,7 @@ async fn evidence_goes_into_a_directory_service_by_service() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "tier: changed"]
 async fn watchers_do_not_read_the_state_for_each_entry() {
     const SERVICES: usize = 100;
     const ENTRIES: usize = 200;

@@ -64,6 +64,7 @@ impl Machine {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn one_round_of_advice_makes_each_file_usable() {
     for mistake in [
         "chgrp 0 secrets/*; chmod 644 secrets/*",

@@ -69,6 +69,7 @@ async fn the_current_verdicts_then_each_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "tier: changed"]
 async fn one_who_does_not_listen_is_cut_off_and_nothing_piles_up() {
     let fake = Fake::new().with_app();
     let server = Verdicts::new(fake.clone(), CancellationToken::new(), Exports::default());

@@ -9,6 +9,7 @@ use crate::common::dns_server::DnsServer;
 use crate::common::hold_proxy::HoldProxy;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_write_on_its_way_is_refused_once_its_switch_is_aborted() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -253,6 +253,7 @@ fn the_timer_saves_a_backup_and_deletes_old_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_preview_of_a_restore_names_the_databases_that_stop() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -6,6 +6,7 @@ use crate::common::cluster::{Cluster, Place, SOON, until};
 use crate::common::fake_channels::{CHAT, DEAD_MAN, FORBIDDEN_WORD, FakeChannels, PAGER};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn another_node_delivers_what_the_leader_cannot() {
     let fake = FakeChannels::start().await;
     let working = [

@@ -51,6 +51,7 @@ fn refused(person: &Person, node: SocketAddr, args: &[&str], why: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn only_who_holds_a_certificate_and_a_role_is_served() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

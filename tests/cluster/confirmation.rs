@@ -125,6 +125,7 @@ fn start(server: &DnsServer) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_node_refuses_a_file_that_nobody_confirmed() {
     let Some(server) = DnsServer::bind(ZONE, &["app", "other", "foreign", "second"]) else {
         return;
@@ -223,6 +224,7 @@ async fn the_node_refuses_a_file_that_nobody_confirmed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_node_refuses_a_removal_that_nobody_confirmed() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -275,6 +277,7 @@ async fn the_node_refuses_a_removal_that_nobody_confirmed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_node_forms_no_second_cluster_with_a_member_of_the_first() {
     let mut cluster = Cluster::start(vec![Place::local("")]);
     cluster.add_node(Place::local("")).start();

@@ -146,6 +146,7 @@ async fn by_bind_from_a_leader_that_was_paused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn by_knot_from_a_leader_that_was_killed() {
     let Some(server) = DnsServer::knot(ZONE, &["app"]) else {
         return;

@@ -43,6 +43,7 @@ fn snapshot(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_drill_says_what_would_stop_a_switch_and_writes_nothing() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -19,6 +19,7 @@ fn export(cluster: &Cluster, name: &str) -> (String, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_evidence_of_real_switches_verifies_without_a_cluster() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -168,6 +168,7 @@ async fn at_knot_when_a_region_refuses_connections() {
 
 /// Three failures at the regular pace would take two intervals. The sites tell each other of the first one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn confirmation_does_not_wait_for_regular_probes() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -77,6 +77,7 @@ async fn fails_over_without_the_leader(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_leader_has_a_wrong_key() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -161,6 +162,7 @@ async fn nothing_moves_if_no_node_can_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_leader_that_is_stopped_hands_over_first() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -158,6 +158,7 @@ fn inherits_nothing(pid: u32) -> bool {
 
 /// Programs of the same user, such as those that a node runs as a provider.
 #[test]
+#[ignore = "tier: changed"]
 fn other_programs_cannot_read_a_nodes_memory_or_environment() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

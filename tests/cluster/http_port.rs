@@ -41,6 +41,7 @@ fn status(cluster: &Cluster, scheme: &str, path: &str, authorization: Option<&st
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn programs_need_tls_and_a_token_and_a_reload_replaces_every_secret() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -17,6 +17,7 @@ const SERVICES: usize = 12;
 const PATIENCE: Duration = Duration::from_mins(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn one_outage_is_one_incident() {
     let names: Vec<String> = (0..SERVICES).map(|i| format!("app-{i}")).collect();
     let hosts: Vec<&str> = names.iter().map(String::as_str).collect();

@@ -37,6 +37,7 @@ fn violations(error: &Value) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn wrong_input_is_refused_whole_and_changes_nothing() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -260,6 +260,7 @@ async fn a_leader_cut_off_from_its_peers_writes_nothing() {
 
 /// The hardest case: the leader has a committed intent, and loses its peers while it is the only node that reaches BIND.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_leader_cut_off_with_a_committed_intent_writes_nothing() {
     let Some(world) = World::start().await else {
         return;

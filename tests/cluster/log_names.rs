@@ -3,6 +3,7 @@
 use crate::common::cluster::{Cluster, Place, SOON, until};
 
 #[test]
+#[ignore = "tier: changed"]
 fn released_names_choose_what_is_logged() {
     for (format, quote) in [("text", " "), ("json", "\"")] {
         let mut cluster = Cluster::single(Place {

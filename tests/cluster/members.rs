@@ -148,6 +148,7 @@ fn a_lost_disk_is_replaced(cluster: &mut Cluster, server: &DnsServer) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn members_change_and_leadership_is_transferred() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

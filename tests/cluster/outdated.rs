@@ -93,6 +93,7 @@ async fn reaches(health: &mut Streaming<HealthCheckResponse>, wanted: ServingSta
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_node_says_that_it_has_no_quorum_and_a_removed_one_knows_nothing() {
     let regions = Regions::start().await;
     let ports = [(); 3].map(|()| SocketAddr::from((Ipv4Addr::LOCALHOST, free_port())));
@@ -177,6 +178,7 @@ async fn a_node_says_that_it_has_no_quorum_and_a_removed_one_knows_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_majority_that_returns_after_a_restore_reads_the_fence_first() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
@@ -238,6 +240,7 @@ async fn a_majority_that_returns_after_a_restore_reads_the_fence_first() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_revocation_holds_for_each_spelling_and_doubts_an_unknown_name() {
     let mut cluster = Cluster::single(Place::local(""));
     let node = cluster.node(1).grpc.to_string();
@@ -261,6 +264,7 @@ fn a_revocation_holds_for_each_spelling_and_doubts_an_unknown_name() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn voters_that_share_a_site_get_a_warning() {
     const WARNING: &str = "share the site paris";
     let mut cluster = Cluster::prepare(vec![Place::local(""); 3]);

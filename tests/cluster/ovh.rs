@@ -8,6 +8,7 @@ use crate::common::dns_server;
 use crate::common::fake_ovh::{FakeOvh, Fault};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn at_ovh_when_a_refresh_fails() {
     if !dns_server::available("dig", "bind9-dnsutils") {
         return;

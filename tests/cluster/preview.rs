@@ -50,6 +50,7 @@ pub fn needs_yes(cluster: &Cluster, toml: &str, subject: &str, words: &[&str]) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_mistake_in_a_file_moves_no_traffic() {
     let Some(server) = DnsServer::bind(ZONE, &["app", "both", "other", "foreign", "second"]) else {
         return;

@@ -68,6 +68,7 @@ fn last_outcome(cluster: &Cluster) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_test_observes_the_grade_and_outlives_its_leader() {
     let hosts = ["app", "quorate-test", "quorate-test-a", "quorate-test-txt"];
     let Some(server) = DnsServer::bind(ZONE, &hosts) else {
@@ -151,6 +152,7 @@ async fn a_test_observes_the_grade_and_outlives_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_test_that_goes_wrong_removes_its_own_records_only() {
     let hosts = ["quorate-test"];
     let (Some(server), Some(lagging)) =

@@ -7,6 +7,7 @@ use crate::common::cluster::{Cluster, SOON, ZONE, until};
 use crate::common::dns_server::DnsServer;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn every_node_reads_what_was_written_and_admits_when_it_cannot() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -49,6 +49,7 @@ pub fn resolves(dns: &DnsServer, name: &str, servers: &[usize]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn records_follow_dead_regions_dead_servers_and_a_drain() {
     let Some(dns) = DnsServer::bind(ZONE, &["app", "shop"]) else {
         return;

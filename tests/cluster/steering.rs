@@ -37,6 +37,7 @@ fn with_steps(mut file: String) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_person_approves_skips_and_retries() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

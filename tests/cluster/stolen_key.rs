@@ -210,6 +210,7 @@ fn term(cluster: &Cluster) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_follower_moves_no_traffic_changes_nothing_and_takes_no_leadership() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -6,6 +6,7 @@ use crate::common::cluster::{Cluster, EAST, Place, SOON, WEST, ZONE, rfc2136, un
 use crate::common::dns_server::{DnsServer, KEY_NAME, Kind, ZONE_KEY, update_zone};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn wildcards_are_ordinary() {
     let policy =
         format!("update-policy {{ grant {KEY_NAME} zonesub ANY; grant {ZONE_KEY} zonesub ANY; }};");
@@ -85,6 +86,7 @@ async fn wildcards_are_ordinary() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_preview_names_what_a_wildcard_stops_answering() {
     let policy =
         format!("update-policy {{ grant {KEY_NAME} zonesub ANY; grant {ZONE_KEY} zonesub ANY; }};");

@@ -117,6 +117,7 @@ fn start(cluster: &mut Cluster, ids: &[u64]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn powerdns_follows_the_nodes_and_keeps_the_decision_when_two_are_lost() {
     let Some(server) = PowerDnsServer::start(ZONE, &[]) else {
         return;
@@ -186,6 +187,7 @@ fn joined_without_spaces(printed: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_record_that_powerdns_cannot_run_is_a_finding_until_the_printed_one_is_loaded() {
     let Some(server) = PowerDnsServer::start(ZONE, &[]) else {
         return;
@@ -274,6 +276,7 @@ fn finding<'r>(drill: &'r Value, subject: &str) -> &'r Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_public_port_serves_one_thing_and_no_command_speaks_for_dns() {
     let regions = Regions::start().await;
     let mut place = place();

@@ -34,6 +34,7 @@ fn postgresql_refuses_what_is_late_or_has_no_lease() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn mariadb_refuses_what_is_late_or_has_no_lease() {
     run_cases("programs", Kind::MariaDb, "commit");
 }
@@ -44,11 +45,13 @@ fn postgresql_obeys_its_agent() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn mariadb_obeys_its_agent() {
     run_cases("agents", Kind::MariaDb, "port");
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn postgresql_moves_or_names_its_inner_writers() {
     run_cases("inner_writers", Kind::PostgreSql, "port");
 }
@@ -72,6 +75,7 @@ fn mariadb_moves_or_names_its_inner_writers_under_the_commit_fence() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn postgresql_refuses_a_standby_that_could_not_write() {
     run_cases("standbys", Kind::PostgreSql, "port");
 }

@@ -299,6 +299,7 @@ async fn what_others_staged_is_not_published() {
 /// A writer may die before or after any call that changes something. The next writer completes the switch, and nobody
 /// sees an empty farm, or a fence whose servers were not deployed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_writer_that_dies_at_any_step_costs_time_only() {
     let farm_path = "/http/farm/7";
     let steps: [(&str, &str, usize); 6] = [

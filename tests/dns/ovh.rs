@@ -101,6 +101,7 @@ fn epoch_of(reading: &Reading) -> u64 {
 
 /// Proves that the fake behaves like OVH. Otherwise the tests would compare our client only with our own idea of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_fake_passes_ovhs_own_client() {
     let Some(bin) = python::environment(&["ovh==1.2.0"]) else {
         return;
@@ -625,6 +626,7 @@ async fn every_failed_read_has_the_right_error() {
 
 /// Whatever fails at any call of a write, the write does not succeed, and the same epoch can be completed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn every_failed_write_has_the_right_error_and_can_be_completed() {
     let (fake, ovh) = fenced().await;
     let impatient = impatient(&fake);
@@ -746,6 +748,7 @@ async fn what_a_failed_refresh_left_staged_does_not_count() {
 
 /// The leader dies, or loses its lease, in the middle of a write: its future is dropped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_write_dropped_at_any_call_is_finished_by_the_next_leader() {
     let calls = {
         let (fake, ovh) = fenced().await;

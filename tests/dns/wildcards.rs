@@ -179,6 +179,7 @@ async fn at_bind() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn at_knot() {
     if let Some(server) = DnsServer::knot(ZONE, &["www"]) {
         every_case(&signed(server.address(), ZONE_KEY), server.address()).await;
@@ -186,6 +187,7 @@ async fn at_knot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn at_powerdns_by_signed_updates() {
     if let Some(server) = PowerDnsServer::start(ZONE, &[("ns1.example.test", "A", 60, "127.0.0.1")])
     {
@@ -194,6 +196,7 @@ async fn at_powerdns_by_signed_updates() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn at_powerdns_by_its_api() {
     let Some(server) = PowerDnsServer::start(ZONE, &[("ns1.example.test", "A", 60, "127.0.0.1")])
     else {

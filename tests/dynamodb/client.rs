@@ -22,6 +22,7 @@ fn beat(term: u64, at: u64) -> Heartbeat {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_heartbeat_arrives_in_the_other_region_and_an_older_one_is_refused() {
     let Some(world) = World::replicated().await else {
         return;
@@ -62,6 +63,7 @@ async fn a_heartbeat_arrives_in_the_other_region_and_an_older_one_is_refused() {
 
 /// Heartbeats fit into tables with any keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn heartbeats_fit_every_kind_of_key() {
     let Some(world) = World::alone().await else {
         return;
@@ -121,6 +123,7 @@ async fn heartbeats_fit_every_kind_of_key() {
 
 /// A region that hangs, fails, refuses or is gone has an error of its own, within the time limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn every_failure_has_its_own_error_in_time() {
     let Some(world) = World::replicated().await else {
         return;
@@ -211,6 +214,7 @@ async fn until(what: &str, mut look: impl FnMut() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
     let Some(world) = World::replicated().await else {
         return;
@@ -284,6 +288,7 @@ async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn missing_permissions_are_no_outage() {
     let Some(world) = World::replicated().await else {
         return;
@@ -302,6 +307,7 @@ async fn missing_permissions_are_no_outage() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_replicas_status_decides() {
     let Some(world) = World::replicated().await else {
         return;

@@ -78,6 +78,7 @@ async fn stream(world: &World, view: StreamViewType) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn replicate_creates_a_replica_and_ctrl_c_stops_only_the_progress() {
     let Some(world) = World::alone().await else {
         return;
@@ -179,6 +180,7 @@ async fn replicate_creates_a_replica_and_ctrl_c_stops_only_the_progress() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_refused_replica_names_the_permissions_in_the_new_region() {
     let Some(world) = World::alone().await else {
         return;
@@ -200,6 +202,7 @@ fn interrupt(child: &Child) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn every_obstacle_to_a_replica_comes_with_a_hint() {
     let Some(world) = World::alone().await else {
         return;
@@ -302,6 +305,7 @@ async fn every_obstacle_to_a_replica_comes_with_a_hint() {
 
 /// A named profile precedes the environment. Without credentials no call is sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_profile_is_the_one_that_is_used() {
     let Some(world) = World::alone().await else {
         return;
@@ -365,6 +369,7 @@ async fn a_profile_is_the_one_that_is_used() {
 
 /// Every status is explained, and every unusable one has a hint.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn every_status_is_explained() {
     let Some(world) = World::replicated().await else {
         return;

@@ -62,6 +62,7 @@ fn signed_for(call: &Call) -> String {
 
 /// The answers follow `AssumeRole` in the API reference of STS.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_role_is_assumed_in_the_configured_region_and_in_another_when_that_is_down() {
     let Some(world) = World::alone().await else {
         return;
@@ -113,6 +114,7 @@ async fn a_role_is_assumed_in_the_configured_region_and_in_another_when_that_is_
 
 /// The cache is that of `aws sso login`, and the answer follows `GetRoleCredentials` of the access portal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_profile_of_sso_works_after_the_login() {
     let Some(world) = World::alone().await else {
         return;

@@ -217,6 +217,7 @@ async fn a_replica_too_far_behind_blocks_the_switch_until_it_has_caught_up() {
 
 /// The whole region dies with its table: the evidence says what may be lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_evidence_of_a_failover_states_the_bound_of_lost_writes() {
     let Some(world) = World::replicated().await else {
         return;
@@ -320,6 +321,7 @@ async fn an_outage_before_the_first_measurement_blocks_the_switch() {
 
 /// A replica that is not usable holds, and so does one that is not known: its own region is asked, and nobody else.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_replica_that_is_not_active_holds_the_switch() {
     let Some(world) = World::replicated().await else {
         return;
@@ -354,6 +356,7 @@ async fn a_replica_that_is_not_active_holds_the_switch() {
 
 /// No process that runs at the failover has seen the table alive.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn nodes_that_are_restarted_in_the_disaster_take_the_lag_from_the_log() {
     let Some(world) = World::replicated().await else {
         return;

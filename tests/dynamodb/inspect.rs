@@ -184,6 +184,7 @@ async fn every_nodes_way_to_the_tables_is_looked_at_and_nothing_is_written() {
 
 /// A rehearsal probes the tables with the endpoints and the credentials that the node has, as its probes do.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_drill_asks_the_tables_as_the_nodes_do() {
     let Some(world) = World::replicated().await else {
         return;

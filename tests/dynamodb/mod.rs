@@ -117,6 +117,7 @@ pub(crate) fn virginia() -> Table {
 /// Without this the other tests would only show that our client agrees with a server that its makers may never have
 /// met.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_stand_in_passes_awss_own_client() {
     let Some(bin) = python::environment(&ministack::PACKAGES) else {
         return;

@@ -85,6 +85,7 @@ async fn stalled_replication_ends_the_protection_with_a_notice_and_a_metric() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn apply_asks_before_it_stores_a_limit_that_a_heartbeat_cannot_meet() {
     let Some(world) = World::replicated().await else {
         return;
@@ -147,6 +148,7 @@ async fn apply_asks_before_it_stores_a_limit_that_a_heartbeat_cannot_meet() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_strongly_consistent_table_has_no_lag_and_needs_no_heartbeat() {
     let Some(world) = World::replicated().await else {
         return;
@@ -166,6 +168,7 @@ async fn a_strongly_consistent_table_has_no_lag_and_needs_no_heartbeat() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_global_table_of_2017_works_once_its_replicas_may_be_read() {
     let Some(world) = World::replicated().await else {
         return;

@@ -63,6 +63,7 @@ fn sealing_unchanged_bundles_again_changes_nothing() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn what_the_protocol_would_never_do_is_a_fault() {
     // The failover is the second bundle.
     type Change = fn(&mut [Value]);

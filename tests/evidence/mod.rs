@@ -153,6 +153,7 @@ fn each_flipped_byte_is_located() {
 
 /// Changes every value in the file, but not its type or the form of the JSON.
 #[test]
+#[ignore = "tier: changed"]
 fn each_changed_field_is_located() {
     let mut document = real();
     let mut pointers = vec![];

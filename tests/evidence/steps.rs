@@ -66,6 +66,7 @@ fn act_at_random(stage: &Stage, random: &mut StdRng) {
 
 /// `QUORATE_SEEDS` tries more histories.
 #[test]
+#[ignore = "tier: changed"]
 fn random_histories_verify_whole_and_in_part() {
     let seeds: u64 = std::env::var("QUORATE_SEEDS").map_or(6, |it| it.parse().unwrap());
     // Each cause with whether it stayed without effect.

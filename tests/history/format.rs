@@ -57,6 +57,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
+    #[ignore = "tier: changed"]
     fn a_changed_byte_costs_its_record_and_no_other(at in any::<prop::sample::Index>(), change in 1_u8.., piece in 1_usize..5000) {
         let (mut bytes, all, spans) = intact();
         let at = at.index(bytes.len());
@@ -73,6 +74,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "tier: changed"]
     fn everything_before_a_cut_is_read(at in any::<prop::sample::Index>(), piece in 1_usize..5000) {
         let (bytes, all, spans) = intact();
         let at = at.index(bytes.len());
@@ -83,6 +85,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "tier: changed"]
     fn inserted_bytes_are_skipped(
         at in any::<prop::sample::Index>(),
         junk in prop::collection::vec(prop_oneof![any::<u8>(), Just(0xff_u8), Just(0x51_u8)], 1..200),
@@ -97,6 +100,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "tier: changed"]
     fn random_bytes_are_no_records(bytes in prop::collection::vec(prop_oneof![any::<u8>(), Just(0xff_u8), Just(0x51_u8), Just(0_u8)], 0..600)) {
         let (read, _) = records(decode(&bytes, 64));
         prop_assert_eq!(read, []);

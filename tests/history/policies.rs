@@ -153,6 +153,7 @@ fn the_recorded_policy_repeats_its_switches() {
 
 /// Compares the replay of a policy with the same policy live in the same world.
 #[test]
+#[ignore = "tier: changed"]
 fn another_policy_does_what_it_would_have_done_live() {
     for (policy, exact) in [
         ("fall = 2\nrise = 2\nsteady = '100ms'\n", true),
@@ -201,6 +202,7 @@ fn another_policy_does_what_it_would_have_done_live() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_strict_policy_misses_outages_and_a_lax_one_switches_falsely() {
     let world = world(POLICY);
     let strict = replay(&world, &candidate("fall = 5\nrise = 2\nsteady = '100ms'\n"));

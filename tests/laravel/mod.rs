@@ -54,6 +54,7 @@ fn has_extension(extension: &str, package: &str) -> bool {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn the_packages_own_tests_pass() {
     phpunit("--exclude-group=slow");
 }

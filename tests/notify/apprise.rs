@@ -92,6 +92,7 @@ async fn patiently(send: impl AsyncFn() -> Result<(), SendError>) -> Result<(), 
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn the_recipe_reaches_each_service_and_text_stays_text() {
     let calls = Arc::new(Mutex::new(Vec::<Call>::new()));
     let shared = calls.clone();

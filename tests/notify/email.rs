@@ -23,6 +23,7 @@ async fn why_unavailable(settings: &str) -> String {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_node_sends_a_thread_once_it_has_reloaded_the_right_password() {
     let Some(server) = Mailpit::start("starttls") else {
         return;
@@ -55,6 +56,7 @@ fn a_node_sends_a_thread_once_it_has_reloaded_the_right_password() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_mail_has_the_whole_notice_and_text_stays_text() {
     let Some(server) = Mailpit::start("tls") else {
         return;
@@ -104,6 +106,7 @@ async fn a_mail_has_the_whole_notice_and_text_stays_text() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_refused_recipient_fails_the_test_and_the_others_get_notices() {
     let Some(server) = Mailpit::start("starttls") else {
         return;
@@ -125,6 +128,7 @@ async fn a_refused_recipient_fails_the_test_and_the_others_get_notices() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn an_unverified_server_gets_nothing() {
     let Some(server) = Mailpit::start("starttls") else {
         return;

@@ -39,6 +39,7 @@ async fn look_at(scenes: Vec<Scene>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_details_look_right_in_a_browser() {
     look_at(vec![
         scene("calm", |_| {}),

@@ -365,6 +365,7 @@ fn patient(id: u32, server: &Server, confirm_interval: Duration) -> Endpoint {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn only_with_confirm_do_probes_overlap_while_an_answer_is_overdue() {
     let (quick, asked_quickly) = hanging_after(1, |_| false).await;
     let (usual, asked_as_usual) = hanging_after(1, |_| false).await;

@@ -268,6 +268,7 @@ async fn switch(
 /// Proves that the stand-in behaves like AWS. Otherwise the contract would test our client only against our own idea of
 /// AWS.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_fake_accelerator_passes_boto3() {
     let Some(bin) = python::environment(&PACKAGES) else {
         return;

@@ -211,11 +211,13 @@ async fn it_passes_every_case() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn it_copes_with_the_quirks_of_other_providers() {
     run_python_tests("lexicon_quirks.py");
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn it_keeps_the_ttl_at_gandi_and_spares_the_calls_of_desec() {
     run_python_tests("lexicon_hosted.py");
 }
@@ -325,6 +327,7 @@ async fn wildcards_the_apex_and_each_type() {
 
 /// One server has both zones, so it follows the CNAME by itself.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_delegated_subzone_switches_without_a_change_of_its_parent() {
     let Some(stage) = Stage::start("").await else {
         return;
@@ -347,6 +350,7 @@ async fn a_delegated_subzone_switches_without_a_change_of_its_parent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_node_tests_the_provider_and_completes_a_cut_failover() {
     let Some(stage) = Stage::start("update_in_place = false").await else {
         return;
@@ -386,6 +390,7 @@ async fn a_node_tests_the_provider_and_completes_a_cut_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_ttl_that_the_provider_raises_is_reported_and_stalls_no_failover() {
     let Some(stage) = Stage::start("").await else {
         return;

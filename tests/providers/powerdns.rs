@@ -145,6 +145,7 @@ impl Subject for AtPowerDns {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "tier: changed"]
 async fn aliases_new_records_disabled_values_and_refusals() {
     let Some(server) = server() else { return };
     let powerdns = PowerDns::new(&config(server.api_address())).unwrap();
@@ -253,6 +254,7 @@ async fn aliases_new_records_disabled_values_and_refusals() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn no_odd_answer_passes_the_check() {
     let Some(at) = start().await else { return };
     let proofs = [(at.http.read, "zone")];

@@ -257,6 +257,7 @@ pub async fn switch(
 /// Proves that the stand-in behaves like AWS. Otherwise the contract would test our client only against our own idea of
 /// AWS.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_stand_in_passes_boto3() {
     let (Some(server), Some(bin)) = (Ministack::start(), python::environment(&PACKAGES)) else {
         return;
@@ -281,6 +282,7 @@ async fn the_stand_in_passes_boto3() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_change_is_followed_until_it_is_insync() {
     let Some(server) = Ministack::start() else {
         return;
@@ -315,6 +317,7 @@ async fn a_change_is_followed_until_it_is_insync() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn of_several_record_sets_only_ours_is_changed_and_its_weight_is_kept() {
     let Some(server) = Ministack::start() else {
         return;
@@ -373,6 +376,7 @@ async fn of_several_record_sets_only_ours_is_changed_and_its_weight_is_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn an_alias_fails_over_to_another_alias() {
     let Some(server) = Ministack::start() else {
         return;
@@ -412,6 +416,7 @@ fn in_ten_minutes() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn permissions_are_checked_without_changing_anything() {
     let Some(server) = Ministack::start() else {
         return;
@@ -462,6 +467,7 @@ async fn permissions_are_checked_without_changing_anything() {
 
 /// An account has ten requests a second. One record was changed outside meanwhile: it alone is refused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_hundred_records_share_a_few_requests() {
     let Some(server) = Ministack::start() else {
         return;
@@ -544,6 +550,7 @@ async fn a_hundred_records_share_a_few_requests() {
 
 /// A page of private zones of the same name comes first, and the public one after it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_zone_is_found_behind_a_hundred_private_ones_of_its_name() {
     let Some(server) = Ministack::start() else {
         return;

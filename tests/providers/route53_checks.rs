@@ -184,6 +184,7 @@ async fn addresses_keep_their_ttl_in_a_rollout_to_an_alias() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn both_addresses_of_a_name_and_their_fence_share_a_batch() {
     let Some(server) = Ministack::start() else {
         return;

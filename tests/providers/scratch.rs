@@ -72,6 +72,7 @@ pub async fn holds_and_removes(subject: Option<Box<dyn Subject>>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn at_real_servers() {
     holds_and_removes(rfc2136::bind().await).await;
     holds_and_removes(rfc2136::knot().await).await;
@@ -80,6 +81,7 @@ async fn at_real_servers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn at_the_fakes_of_clouds() {
     holds_and_removes(cloudflare::subject().await).await;
     holds_and_removes(ovh::subject().await).await;

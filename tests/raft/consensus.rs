@@ -152,6 +152,7 @@ async fn a_transfer_to_the_leader_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_leader_that_is_cut_off_cannot_prove_its_leadership_or_write() {
     let cluster = Cluster::new(1_000).await;
     let (old, old_term) = cluster.leader(&ALL).await;
@@ -235,6 +236,7 @@ async fn a_proposal_waits_a_while_for_the_next_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
     let mut cluster = Cluster::new(20).await;
     let (leader, term) = cluster.leader(&ALL).await;

@@ -4,6 +4,7 @@ use super::world::Steps;
 use crate::common::{conda, python};
 
 #[test]
+#[ignore = "tier: changed"]
 fn the_quickstart_ends_with_a_message_in_the_chat() {
     let Some(mut steps) = Steps::new() else {
         return;

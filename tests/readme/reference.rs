@@ -250,6 +250,7 @@ fn the_schema_has_every_key_and_the_reader_s_defaults() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_validator_accepts_the_examples_and_refuses_a_misspelt_key() {
     let Some(python) = crate::common::python::environment(&["jsonschema==4.26.0"]) else {
         return;

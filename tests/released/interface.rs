@@ -74,6 +74,7 @@ fn check(subject: &str, commits: &[&str], printed: &str) {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn the_metrics_and_routes_of_each_release_are_kept() {
     if !available("python3", "python3") {
         return;
@@ -93,6 +94,7 @@ fn the_metrics_and_routes_of_each_release_are_kept() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn the_laravel_package_of_each_release_is_kept() {
     if !php_is_there() {
         return;
@@ -128,12 +130,13 @@ fn check_installed_actions(release: &str) {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn the_installed_actions_work_with_the_settings_of_1fcfdca() {
     check_installed_actions("1fcfdca");
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn the_installed_actions_work_under_both_fences_with_the_settings_of_later_releases() {
     for release in RELEASES
         .into_iter()
@@ -156,7 +159,7 @@ fn can_play_machines() -> bool {
 }
 
 #[test]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 fn the_cluster_files_and_watchdog_files_of_each_release_keep_their_meaning() {
     if !can_play_machines() {
         return;

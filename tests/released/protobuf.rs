@@ -85,6 +85,7 @@ fn the_protocol_of_each_release_is_kept() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn each_kind_of_break_is_noticed() {
     let Some(buf) = buf() else { return };
     let admin = "quorate/v1/admin.proto";

@@ -141,6 +141,7 @@ async fn a_store_has_several_active_regions_a_dropped_address_a_drain_and_incide
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_waiting_approval_and_a_step_under_way_are_finished_with_valid_evidence() {
     for release in releases() {
         let world = &world_of(release).await;
@@ -194,6 +195,7 @@ async fn a_store_and_a_backup_keep_their_cluster_version() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn the_drain_of_a_server_is_there_and_can_be_ended() {
     for release in releases_with_version_1() {
         let world = world_of(release).await;
@@ -211,6 +213,7 @@ async fn the_drain_of_a_server_is_there_and_can_be_ended() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_paused_fence_is_there_and_its_silent_watchdogs_can_be_forgotten() {
     for release in releases_with_version_1() {
         let world = world_of(release).await;

@@ -282,6 +282,7 @@ async fn each_store_has_everything_that_its_release_showed() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_converted_state_is_still_whole_in_the_format_of_today() {
     for release in RELEASES {
         let converted = open(unpack(release, "").path()).await;
@@ -300,6 +301,7 @@ fn not_judged(release: &str, epochs: &Value) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn evidence_of_today_continues_that_of_the_release() {
     for release in RELEASES {
         let world = serve(&open(unpack(release, "").path()).await).await;
@@ -398,6 +400,7 @@ async fn evidence_of_a_release_verifies_and_is_judged_only_by_its_own_rules() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_changed_byte_in_evidence_of_a_release_is_found() {
     // Each is followed by the byte to change: in a switch, a vote, a link, a service file and the header.
     let places = [
@@ -450,6 +453,7 @@ fn releases_with_backups() -> impl Iterator<Item = &'static str> {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_backup_of_a_release_has_everything() {
     for release in releases_with_backups() {
         let file = stored(release, "backup");
@@ -471,6 +475,7 @@ async fn a_backup_of_a_release_has_everything() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_new_node_continues_from_a_backup_of_a_release() {
     for release in releases_with_backups() {
         let data = tempfile::tempdir().unwrap();
@@ -481,6 +486,7 @@ async fn a_new_node_continues_from_a_backup_of_a_release() {
 }
 
 #[tokio::test]
+#[ignore = "tier: changed"]
 async fn a_surviving_node_continues_from_the_store_of_a_release() {
     for release in RELEASES {
         let data = unpack(release, "");

@@ -52,6 +52,7 @@ fn a_killed_sentinel_is_replaced() {
 
 /// The lease is shortened to 10 s, and the margin with it to 5 s. A slow machine has those 5 s to spare.
 #[test]
+#[ignore = "tier: changed"]
 fn it_stops_before_the_lease_ends_when_paused_blocked_or_cut_off() {
     let mut stage = Stage::new("10m");
     let options = ["--margin", "1m"];

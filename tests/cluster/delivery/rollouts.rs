@@ -4,6 +4,7 @@ use super::stage::{Dns, Stage};
 
 /// eu is up and preferred, but the traffic came from us.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_rollout_whose_new_region_dies_returns_to_its_old_region() {
     let Some(dns) = Dns::start() else {
         return;

@@ -6,6 +6,7 @@ use crate::common::cluster::{Cluster, ZONE};
 use crate::common::dns_server::DnsServer;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn a_slow_probe_does_not_hold_a_failover_after_a_restart() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -131,6 +131,7 @@ async fn the_regular_checks_find_what_would_stop_a_write_and_change_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn after_a_return_to_an_older_snapshot_explain_names_the_way_on() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -6,7 +6,7 @@ use super::versions::{fail_over_during, go_back, save, version};
 use crate::common::cluster::run_quoratectl;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
+#[ignore = "tier: changed"]
 async fn a_cluster_of_version_1_fails_over_at_each_mixture_and_can_go_back() {
     let Some(mut stage) = Stage::start(FOURTH).await else {
         return;

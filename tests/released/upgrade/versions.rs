@@ -50,7 +50,7 @@ pub(super) fn save(stage: &Stage, command: &[&str], name: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "tier: changed"]
+#[ignore = "tier: release"]
 async fn a_mixed_cluster_keeps_equal_hashes_whichever_release_leads() {
     let channels = FakeChannels::start().await;
     let Some(mut stage) = Stage::start_with(THIRD, &channels.settings("chat", "slack", CHAT)).await
@@ -95,7 +95,7 @@ async fn a_mixed_cluster_keeps_equal_hashes_whichever_release_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "tier: changed"]
+#[ignore = "tier: release"]
 async fn an_upgrade_can_go_back_with_its_notice_and_its_hold() {
     let channels = FakeChannels::start().await;
     let settings =
@@ -135,7 +135,7 @@ async fn an_upgrade_can_go_back_with_its_notice_and_its_hold() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "tier: changed"]
+#[ignore = "tier: release"]
 async fn the_new_version_keeps_evidence_and_unfinished_work_and_ends_the_way_back() {
     let Some(mut stage) = Stage::start_with(THIRD, ACTION).await else {
         return;
