@@ -542,7 +542,10 @@ async fn assert_restored(data: &Path, release: &str) {
     }
     // In a full audit log, the entry of the restore pushes the oldest one out.
     let entries = then["audit"]["entries"].as_array_mut().unwrap();
-    entries.truncate(AUDIT_LIMIT - 1);
+    if entries.len() == AUDIT_LIMIT {
+        entries.pop();
+        then["audit"]["forgotten"] = json!(then["audit"]["forgotten"].as_u64().unwrap() + 1);
+    }
     assert_eq!(
         restored
             .members()
