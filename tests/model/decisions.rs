@@ -516,6 +516,7 @@ const SMALL: Limits = Limits {
 };
 
 #[test]
+#[ignore = "tier: changed"]
 fn no_decision_leads_to_a_dead_region() {
     expect_no_violation(SMALL);
     expect_no_violation(Limits {

@@ -106,6 +106,7 @@ fn a_deposed_leader_reads_late() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_deleted_fence_is_restored() {
     writes(
         "grade A, a person deletes the fence",
@@ -187,6 +188,7 @@ fn grade_c_finds_and_undoes_late_writes() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn every_automatic_switch_has_a_quorum() {
     exhaust(
         "observations, 2 terms, 3 reports",

@@ -3,6 +3,7 @@
 #   list     the file with the tests that the program was given (see programs.sh)
 #   logs     the directory for NAME.log, and for the file `results`: OUTCOME SECONDS TIER NAME
 #   passes   the file that remembers the marks of passed tests
+#   mode     as in run.sh. A plain run prints no figures of the tests
 #   verbose  yes prints the output of all tests
 
 BEGIN {
@@ -58,7 +59,7 @@ function finish(test, outcome, seconds, output,    lines, count, i, remarks) {
     count = split(output, lines, "\n")
     for (i = 1; i <= count; i++) {
         if (sub(/^QUEUED: /, "", lines[i])) seconds -= lines[i]
-        if (sub(/^TABLE: /, "", lines[i])) remarks = remarks "   " lines[i] "\n"
+        if (mode != "first" && sub(/^TABLE: /, "", lines[i])) remarks = remarks "   " lines[i] "\n"
         # For the test program, a test that skips has passed.
         if (outcome != "FAILED" && sub(/.*SKIP: /, "", lines[i])) {
             outcome = ENVIRON["QUORATE_NO_SKIP"] ? "FAILED" : "skipped"

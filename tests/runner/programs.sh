@@ -59,7 +59,7 @@ run_tests() {
         mapfile -t names < <(cut -f 5 "$own")
         { (cd "$directory" && as_json "$program" --include-ignored --show-output --report-time --test-threads "$threads" --exact "${names[@]}") ||
             echo "the test program has ended with the code $?"; } |
-            "${line_by_line[@]}" -f tests/runner/follow.awk -v list="$own" -v logs="$logs" -v passes="$passes" -v verbose="$verbose"
+            "${line_by_line[@]}" -f tests/runner/follow.awk -v list="$own" -v logs="$logs" -v passes="$passes" -v mode="$mode" -v verbose="$verbose"
     done < <(cut -s -f 3,4 <<< "$list" | uniq)
 }
 

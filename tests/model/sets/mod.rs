@@ -134,6 +134,7 @@ macro_rules! models {
             use super::*;
 
             #[test]
+            #[ignore = "tier: changed"]
             fn keeps_the_invariants() {
                 expect_no_violation($shape, SMALL, &$causes);
             }
@@ -161,6 +162,7 @@ models! {
 
 /// The other quick tests have too few events for a server that dies during a switch.
 #[test]
+#[ignore = "tier: changed"]
 fn ways_back_know_single_addresses() {
     let standby = Shape {
         servers: &[1, 2],

@@ -232,6 +232,7 @@ fn a_planned_switch_survives_any_trouble() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_failover_survives_any_trouble() {
     let expected = [
         "writes are lost within the bound",
@@ -282,6 +283,7 @@ fn a_fence_is_lifted_before_the_log_knows_it() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn long_histories_keep_the_invariants() {
     walk(100, &[Fence::Commit], ANY);
 }

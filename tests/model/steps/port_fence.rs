@@ -52,6 +52,7 @@ fn with_lost_promotions(fence: Fence, regions: &[usize]) -> World {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_planned_switch_keeps_one_writer() {
     let expected = [
         "a switch is held before its fence",
@@ -63,6 +64,7 @@ fn a_planned_switch_keeps_one_writer() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn a_failover_waits_for_the_promises() {
     check(
         Vouched,
@@ -145,6 +147,7 @@ fn a_replaced_promotion_arrives_at_any_moment() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn long_histories_keep_one_writer() {
     walk(60, &[Port, Vouched, Incomplete], ANY);
 }
