@@ -296,5 +296,6 @@ def main(sources, programs, expected, home, cleanup):
 
 if __name__ == "__main__":
     lines = {line for file in sys.argv[3:] for line in Path(file).read_text().splitlines()}
-    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
+    # The provider's program outlives its killed node for a moment, and may still write here.
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory, ExitStack() as stack:
         main(Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve(), lines, Path(directory), stack)

@@ -6,6 +6,7 @@ use std::process::Command;
 use super::facts::Facts;
 use super::read_fixture;
 use crate::common::dns_server::available;
+use crate::common::seat::Seat;
 use crate::released::RELEASES;
 
 /// What `capture.py` observes when today's programs get the command lines of a release. `None` if it cannot run here.
@@ -13,6 +14,7 @@ fn observe(mode: &str, release: &str) -> Option<Facts> {
     if !available("python3", "python3-venv") || !available("setpriv", "util-linux") {
         return None;
     }
+    let _seat = (mode == "session").then(Seat::take);
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/cli/capture.py");
     let programs = Path::new(env!("CARGO_BIN_EXE_quoratectl"))
         .parent()

@@ -69,6 +69,10 @@ def is_at_rest(verdict: dict[str, Any]) -> bool:
     return verdict["phase"] == "serving" and all(region["sites_up"] == 3 for region in verdict["regions"])
 
 
+def has_regions_up(answer: Answer) -> bool:
+    return answer.code == 0 and all(region["verdict"] == "up" for region in answer.json["verdict"]["regions"])
+
+
 def create_service(session: Session, name: str, ending: str, west_keys: str = "", west_network: str = "192.0.2") -> None:
     """Its regions are west and east, with two servers each."""
     text = f'name = "{name}"\n[[record]]\nprovider = "main"\nzone = "example.test"\nname = "{name}"\ntype = "A"\nttl = 60\n'
@@ -158,7 +162,8 @@ def take_steps(session: Session) -> None:
     session.note("switch start db --to east --wait", "it needs approval", lambda answer: answer.code != 3)
     session.note("verdict get db --exit-code", "it needs approval")
     session.note("switch approve db --expected-epoch 2 --wait", "a step fails")
-    session.note("explain db", "a step has failed")
+    # After an election, the verdicts are undecided for a moment.
+    session.note("explain db", "a step has failed", has_regions_up)
     session.note("switch abort db", "a step has failed")
     session.note("switch retry db --wait")
     session.note("switch skip db promote --reason test --wait")
