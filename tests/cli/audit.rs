@@ -162,3 +162,12 @@ async fn a_reason_stays_text_on_the_terminal() {
     assert!(json.out.is_ascii(), "{}", json.out);
     assert_eq!(json.json()["entries"][0]["reason"], reason);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unfreeze_says_in_json_that_the_cluster_still_freezes_a_service() {
+    let world = World::new().await;
+    world.run(&["freeze", "--reason", "storm"]).await.ends(0);
+    let unfrozen = world.run(&["unfreeze", "app", "-o", "json"]).await;
+    let answer: Value = serde_json::from_str(&unfrozen.ends(0).out).unwrap();
+    assert_eq!(answer["frozen"], json!(true), "{answer}");
+}
