@@ -52,6 +52,7 @@
 //! | How does what an earlier release stored or named keep working? | [`upgrade`]; when a running cluster converts its state: `raft/upgrade.rs` |
 //! | What proves that a leader still leads? | `raft/proof.rs` |
 //! | Who leads when the leader is lost, and how soon? | `raft/election.rs` |
+//! | Why is a slow disk or link not taken for a dead one? | `raft/pace.rs`; why opinions stay fresh: `leader/reports.rs` |
 //! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `core/state/restore.rs` |
 //! | What does a rollout wait for, and when does traffic return? | `core/rollout/steps.rs`; `leader/guards.rs` asks the guards |
 //! | How does only one region get the lease? | `core/decision/lease.rs`, `grants.rs`; what stops its holder in time: `cli/lease` |
@@ -207,6 +208,9 @@
 //! 25. With vouching, no loss of nodes stops writes while all watchdogs reach each other, unless a fence phase has begun or a restore is
 //!     unconfirmed.
 //! 26. While a majority is connected and the active region takes no writes, an alarm is on.
+//! 27. While a majority is connected and each of its syncs ends within S, there is a leader, and invariant 9 holds with 10 S added, and
+//!     as much again for an election. A slow disk causes no election.
+//! 28. No accepted change of members leaves fewer voters that answer and can store than the new majority needs.
 //!
 //! Cluster version 0 has the rules of Quorate 0.2.0, which do not keep invariants 23 and 24.
 //!

@@ -196,7 +196,7 @@ groups:
         expr: sum(increase(quorate_leaderships_total[1h])) > 10
         labels: { severity: warning }
         annotations:
-          summary: "More than ten new leaders within an hour: `round_trip` in [timing] may be too short"
+          summary: "More than ten new leaders within an hour: look for a node or a link that stalls"
           action: "quoratectl member list"
       - alert: QuorateNoticesFail
         expr: |

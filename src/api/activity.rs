@@ -18,7 +18,7 @@ use axum::{Json, Router};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::grpc::{Cluster, Consistency, Standing};
+use super::grpc::{Cluster, Standing};
 use quorate_core::{
     Briefing, Epoch, JobLease, LeaseKind, LogTime, NoLease, RegionName, ServiceName, ServiceState,
     State, WatchdogId, millis,
@@ -148,7 +148,7 @@ pub(super) async fn confirm_lease(
     watchdog: Option<&WatchdogId>,
 ) -> Result<LeaseReading, Refusal> {
     cluster
-        .catch_up(Consistency::Linearizable)
+        .catch_up_with_decisions()
         .await
         .map_err(|why| Refusal::Unknown(why.to_string()))?;
     // Not with `read`, where a renewal would wait behind other clients.

@@ -68,19 +68,38 @@ fn expiry(member: &MemberStatus) -> Option<Finding> {
 }
 
 fn no_leader(members: &ListMembersResponse) -> Finding {
+    let (text, cause) = lack(members);
+    Finding::new(FindingKind::NoLeader, None, "", text)
+        .because(cause)
+        .with_command("member list")
+}
+
+/// Why this node has no leader that can commit.
+pub fn what_is_missing(members: &ListMembersResponse) -> String {
+    lack(members).1
+}
+
+/// What this node lacks, and why.
+fn lack(members: &ListMembersResponse) -> (&'static str, String) {
     let voters = || {
-        members
-            .members
-            .iter()
-            .filter(|it| it.role() == MemberRole::Voter)
+        let all = members.members.iter();
+        all.filter(|it| it.role() == MemberRole::Voter)
+    };
+    let with = |healths: &[MemberHealth]| -> Vec<_> {
+        let found = voters().filter(|it| healths.contains(&it.health()));
+        found.collect()
+    };
+    let absent = with(&[MemberHealth::Silent, MemberHealth::Refused]);
+    let stalled = with(&[MemberHealth::Stalled]);
+    let problems = |of: &[&MemberStatus]| {
+        let problems: Vec<_> = of.iter().map(|it| it.problem.as_str()).collect();
+        problems.join("; ")
     };
     let all = voters().count();
-    let connected = voters()
-        .filter(|it| !matches!(it.health(), MemberHealth::Silent | MemberHealth::Refused))
-        .count();
-    let needed = all / 2 + 1;
+    let (connected, needed) = (all - absent.len(), all / 2 + 1);
+    let storing = connected - stalled.len();
 
-    let (text, cause) = if all == 0 {
+    if all == 0 {
         (
             "this node is in no cluster yet",
             "run `quoratectl member init` for a new cluster, or `quoratectl member add` at the nodes of an existing one".to_owned(),
@@ -93,13 +112,32 @@ fn no_leader(members: &ListMembersResponse) -> Finding {
                  Nothing switches, and DNS stays as it is. Start the other nodes, or repair the network between them"
             ),
         )
-    } else {
+    } else if storing < needed {
+        let problems = problems(&[stalled, absent].concat());
+        (
+            "no quorum",
+            format!(
+                "{storing} of {all} voting nodes answer and can store, and {needed} are needed, so nothing switches. {problems}"
+            ),
+        )
+    } else if let Some(own) = stalled.iter().find(|it| it.id == members.answered_by) {
+        (
+            "this node follows no leader",
+            format!("{}. The other nodes may have a leader", own.problem),
+        )
+    } else if absent.is_empty() {
         (
             "no leader",
             "an election is under way. Nothing switches until it ends".to_owned(),
         )
-    };
-    Finding::new(FindingKind::NoLeader, None, "", text)
-        .because(cause)
-        .with_command("member list")
+    } else {
+        (
+            "no leader",
+            format!(
+                "this node reaches a majority, but no leader. If that lasts, the others do not reach each other, or follow a node \
+                 that this one does not reach: {}",
+                problems(&absent)
+            ),
+        )
+    }
 }

@@ -292,11 +292,15 @@ fn describe(answer: &ListMembersResponse) -> String {
     let absent = |member: &&&MemberStatus| {
         matches!(
             member.health(),
-            MemberHealth::Silent | MemberHealth::Refused
+            MemberHealth::Silent | MemberHealth::Refused | MemberHealth::Stalled
         )
     };
     let present = voters.len() - voters.iter().filter(absent).count();
     let leader = match answer.leader {
+        Some(leader) if present * 2 <= voters.len() => format!(
+            "node {leader} leads, with {present} of {} voters: nothing can switch",
+            voters.len()
+        ),
         Some(leader) => format!("node {leader} leads"),
         None if present * 2 <= voters.len() && !voters.is_empty() => {
             format!(

@@ -52,6 +52,10 @@ sabotages! {
     KeepResets = "keep-resets",
     /// A leader that cannot write goes on leading.
     NoHandover = "no-handover",
+    /// Every link counts as fast, however long its answers take.
+    FixedRoundTrip = "fixed-round-trip",
+    /// Members change without a look at who answers.
+    UncheckedMembers = "unchecked-members",
     /// A late write that a provider without conditions carried out stays.
     KeepLateWrites = "keep-late-writes",
     /// A TTL that comes back higher than it was written is accepted without a finding.

@@ -1,6 +1,6 @@
 //! Checks the gates that are actions. Each result is logged, because every node checks the gates again when it applies a switch.
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Leader, Log};
 use quorate_core::{Action, ActionName, GateSample, RegionName, ServiceName, State};
@@ -37,12 +37,12 @@ impl<L: Log> Leader<L> {
                     answer,
                 };
                 // Without a quorum the result is lost, and the gate becomes unknown.
-                let _ = self
-                    .propose(Action::Gate {
-                        service: name.clone(),
-                        sample,
-                    })
-                    .await;
+                let entry = self.propose(Action::Gate {
+                    service: name.clone(),
+                    sample,
+                });
+                // A slow commit goes on by itself. If the next check waited for it, the results would expire.
+                let _ = timeout(*interval, entry).await;
             }
             // A new writer voids the results, so its standbys are checked at once.
             tokio::select! {

@@ -30,6 +30,7 @@ mod provider_test;
 mod publication;
 pub mod reconcile;
 mod reminders;
+mod reports;
 mod rush;
 mod steps;
 mod telemetry;
@@ -41,21 +42,21 @@ mod turns;
 mod verdict_log;
 mod write;
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::info;
 
 pub use guards::Guards;
 pub use nameservers::NameserverReply;
 pub use provider_test::{ProviderTest, ProviderTestError, ProviderTestReport, TestProgress};
 pub use reminders::Reminders;
+pub use reports::ReportReply;
 pub use steps::Actions;
 pub use tenure::Tenure;
 pub use term_clocks::TermClocks;
@@ -64,15 +65,11 @@ pub use verdict_log::{VerdictChange, VerdictLog};
 use quorate_aws::dynamodb::Tables;
 use quorate_base::runtime::WallClock;
 use quorate_core::{
-    Action, ClusterId, Command, DnsRound, NameserverLine, NodeId, Position, Record, Report,
-    Response, RrSet, Sabotage, ServiceName, ServiceState, Services, State, WatchedDns, millis,
+    Action, ClusterId, Command, DnsRound, NameserverLine, Position, Record, Response, RrSet,
+    Sabotage, ServiceName, ServiceState, Services, State, WatchedDns, millis,
 };
 use quorate_providers::Providers;
 
-/// How many reports may wait for the next log entry.
-const PENDING_REPORTS_LIMIT: usize = 64;
-/// How long the reports in one log entry may be together, in bytes. A longer one has an entry of its own.
-const REPORTS_LIMIT: usize = 512 * 1024;
 /// The pause after no quorum confirmed the leader.
 const UNCONFIRMED_PAUSE: Duration = Duration::from_millis(200);
 
@@ -169,39 +166,17 @@ pub struct LeaderContext {
     pub term_clocks: TermClocks,
 }
 
-/// The leader's answer to a report.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReportReply {
-    /// The reporter must send a full report with a number above this one.
-    pub needs_full: Option<u64>,
-}
-
 /// The leader's work during one term.
 pub struct Leader<L> {
     log: Arc<L>,
     context: LeaderContext,
     tenure: Arc<Tenure>,
-    reports: mpsc::Sender<PendingReport>,
+    reports: mpsc::Sender<reports::PendingReport>,
     admission: admission::Admission,
     lease: lease::SharedLease,
     cues: pace::Cues,
     changes: changes::Changes,
     rushes: rush::Rushes,
-}
-
-/// A report that waits for the next log entry.
-struct PendingReport {
-    report: Report,
-    received: Instant,
-    reply: oneshot::Sender<ReportReply>,
-}
-
-impl PendingReport {
-    /// Notes how long the report waited: a leader that was cut off must not log old observations as fresh ones.
-    fn stamp(mut self) -> (Report, oneshot::Sender<ReportReply>) {
-        self.report.waited += millis(self.received.elapsed());
-        (self.report, self.reply)
-    }
 }
 
 impl<L: Log> Leader<L> {
@@ -236,7 +211,7 @@ impl<L: Log> Leader<L> {
         let tenure = tenure
             .get_or_insert_with(|| log.with_state(|state| Tenure::begin(term, state)))
             .clone();
-        let (reports, inbox) = mpsc::channel(PENDING_REPORTS_LIMIT);
+        let (reports, inbox) = mpsc::channel(reports::PENDING_LIMIT);
         let leader = Arc::new(Self {
             log,
             rushes: rush::Rushes::new(&context.providers),
@@ -298,55 +273,6 @@ impl<L: Log> Leader<L> {
             });
         }
         Ok((position, response))
-    }
-
-    /// Takes a node's report; answers once it is committed.
-    pub async fn report(&self, report: Report) -> Result<ReportReply, LeadershipLost> {
-        let (reply, answer) = oneshot::channel();
-        let pending = PendingReport {
-            report,
-            received: Instant::now(),
-            reply,
-        };
-        self.reports
-            .send(pending)
-            .await
-            .map_err(|_| LeadershipLost)?;
-        answer.await.map_err(|_| LeadershipLost)
-    }
-
-    /// Commits reports. Those that arrive while an entry is being committed share the next one.
-    async fn log_reports(self: Arc<Self>, mut inbox: mpsc::Receiver<PendingReport>) {
-        let mut pending = Vec::with_capacity(PENDING_REPORTS_LIMIT);
-        while inbox.recv_many(&mut pending, PENDING_REPORTS_LIMIT).await > 0 {
-            // A sender that gave up sends a newer report.
-            pending.retain(|report: &PendingReport| !report.reply.is_closed());
-            while !pending.is_empty() {
-                let mut length = 0;
-                let fitting = pending.iter().take_while(|next| {
-                    length += next.report.length();
-                    length <= REPORTS_LIMIT
-                });
-                let count = fitting.count().max(1);
-                let (reports, replies): (Vec<_>, Vec<_>) =
-                    pending.drain(..count).map(PendingReport::stamp).unzip();
-                let nodes: Vec<NodeId> = reports.iter().map(|report| report.node).collect();
-                let needs_full: BTreeMap<NodeId, u64> =
-                    match self.propose(Action::Reports(reports)).await {
-                        Ok(Response::Reports { needs_full }) => needs_full.into_iter().collect(),
-                        Ok(other) => {
-                            warn!(?nodes, ?other, "reports were refused");
-                            continue;
-                        }
-                        Err(LeadershipLost) => return,
-                    };
-                for (node, reply) in nodes.into_iter().zip(replies) {
-                    let _ = reply.send(ReportReply {
-                        needs_full: needs_full.get(&node).copied(),
-                    });
-                }
-            }
-        }
     }
 
     /// A cheap copy of the applied services, to read without the state's lock.

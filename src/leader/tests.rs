@@ -14,6 +14,7 @@ mod serving;
 mod tenure;
 mod write_outcomes;
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -25,8 +26,8 @@ use provider::{TestProvider, WriteFate};
 use quorate_core::fixtures::{Cluster, service};
 use quorate_core::{ActionAnswer, ActionCall};
 use quorate_core::{
-    Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue, Refusal, ServiceState,
-    SwitchStatus,
+    Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue, Refusal, Report,
+    ServiceState, SwitchStatus,
 };
 use quorate_providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,

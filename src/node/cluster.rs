@@ -11,6 +11,7 @@ use prost_types::Timestamp;
 use tokio::sync::{mpsc, watch};
 
 use super::Node;
+use quorate_api::findings;
 use quorate_api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing, VersionChange};
 use quorate_base::runtime::WallClock;
 use quorate_core::{
@@ -35,9 +36,22 @@ const BEHIND: u64 = 100;
 impl Cluster for Node {
     fn catch_up(&self, consistency: Consistency) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
+            if consistency == Consistency::Stale {
+                return self.initialised().and_then(|()| self.refuse_if_retired());
+            }
+            self.catch_up_with_decisions().await?;
+            if self.raft.has_storing_majority() {
+                return Ok(());
+            }
+            Err(self.unavailable(findings::what_is_missing(&self.membership()), None))
+        })
+    }
+
+    fn catch_up_with_decisions(&self) -> BoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move {
             self.initialised()?;
             self.refuse_if_retired()?;
-            if consistency == Consistency::Stale || Sabotage::StaleReads.active() {
+            if Sabotage::StaleReads.active() {
                 return Ok(());
             }
             self.confirm_state().await?;
@@ -463,6 +477,12 @@ fn health(member: &MemberStatus, newest: u64) -> (v1::MemberHealth, String) {
             "node {id} has not answered for {silent}: start it, or repair the network between the nodes"
         );
         (v1::MemberHealth::Silent, why)
+    } else if let Some(stall) = member.stall {
+        let (site, stall) = (&member.member.site, human_duration(stall));
+        let why = format!(
+            "node {id} ({site}) cannot store, because its disk needs more than {stall} for a sync: repair the disk, or replace the node"
+        );
+        (v1::MemberHealth::Stalled, why)
     } else if let Some(advice) = &member.needs_upgrade {
         (v1::MemberHealth::Behind, advice.clone())
     } else if missing > BEHIND {

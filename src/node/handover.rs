@@ -1,4 +1,4 @@
-//! A leader hands over if it cannot write and another node can, or if another node hears more sites in an outage.
+//! A leader hands over if it cannot write or store and another node can, or if another node hears more sites in an outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
@@ -16,6 +16,8 @@ use quorate_core::{Actor, MembershipChange, NodeId, Record, ServiceName, State};
 const LINKS_SETTLE: Duration = Duration::from_secs(5);
 /// How often the links are compared.
 const LINKS_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the leader looks at its disk.
+const DISK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Places, each with the reason why this node cannot write there; `None` if it can.
 pub(super) type WriteErrors = BTreeMap<String, Option<String>>;
@@ -119,6 +121,24 @@ impl Node {
                 let reason =
                     format!("node {own_id} cannot end an outage, and node {to} reaches more nodes");
                 self.transfer(to, reason).await;
+            }
+        }
+    }
+
+    /// Hands over whenever this node leads and cannot store. Never returns.
+    ///
+    /// A disk that is only slow is no reason: the others commit without it, and an election voids all opinions.
+    pub(super) async fn watch_own_disk(self: Arc<Self>) {
+        let own_id = self.raft.id();
+        loop {
+            sleep(DISK_INTERVAL).await;
+            if !self.raft.can_store(own_id)
+                && self.raft.has_storing_majority()
+                && self.raft.live_leader().is_some()
+                && let Some(to) = self.raft.best_successor()
+            {
+                self.transfer(to, format!("node {own_id} cannot store"))
+                    .await;
             }
         }
     }

@@ -222,8 +222,5 @@ impl Node {
 }
 
 fn encode(value: &impl serde::Serialize) -> Bytes {
-    let mut bytes = vec![];
-    ciborium::into_writer(value, &mut bytes)
-        .expect("a vector takes everything, and these types encode");
-    bytes.into()
+    quorate_stored::cbor::encode(value).into()
 }

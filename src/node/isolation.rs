@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::Node;
+use quorate_api::{findings, grpc::Cluster};
 use quorate_base::runtime::WallClock;
 use quorate_core::{FindingKind, Site, millis};
 use quorate_notify::{Channel, Message};
@@ -31,7 +32,7 @@ impl Node {
         loop {
             sleep(INTERVAL).await;
             let is_alone = !self.is_retired()
-                && self.raft.live_leader().is_none()
+                && (self.raft.live_leader().is_none() || !self.raft.has_storing_majority())
                 && !self.raft.status().members.is_empty();
             since = is_alone.then(|| since.unwrap_or_else(Instant::now));
             let alone_for = since.map_or(Duration::ZERO, |since| since.elapsed());
@@ -89,6 +90,12 @@ impl Node {
         let id = self.raft.id();
         let subject = format!("{}-no-leader-{term}", self.raft.cluster());
         let what = match (is_over, self.is_retired()) {
+            (false, _) if !self.raft.has_storing_majority() || !self.raft.can_store(id) => {
+                &format!(
+                    "has had no quorum for a minute: {}",
+                    findings::what_is_missing(&self.membership())
+                )
+            }
             (false, _) => {
                 "has had no leader for a minute, so no region can be switched: see `quoratectl member list`"
             }

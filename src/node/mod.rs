@@ -140,7 +140,7 @@ pub struct Node {
     last_applied: watch::Sender<Option<Instant>>,
     quorum_sign: watch::Sender<QuorumSign>,
     fences: watch::Sender<Fences>,
-    /// Which peers accept a connection.
+    /// Which peers answer and can store.
     reachable_peers: watch::Receiver<BTreeMap<NodeId, bool>>,
     history: Option<Arc<Recorder>>,
     /// The last changes of verdicts that this process has seen, oldest first.
@@ -383,6 +383,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     tasks.spawn(node.clone().check_actions(deps.reloads.clone()));
     tasks.spawn(node.clone().watch_dns(config.probes.clone()));
     tasks.spawn(node.clone().watch_links());
+    tasks.spawn(node.clone().watch_own_disk());
     tasks.spawn(reload::replace_secrets(
         deps.reloads.clone(),
         aws,

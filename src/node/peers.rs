@@ -11,7 +11,8 @@ use tracing::{debug, warn};
 
 use super::channels::ChannelId;
 use super::{Node, RaftLog};
-use quorate_api::grpc::ClusterError;
+use quorate_api::findings;
+use quorate_api::grpc::{Cluster, ClusterError};
 use quorate_core::{Action, NodeId, Position, Report, Response, millis};
 use quorate_leader::{Leader, LeadershipLost, ReportReply};
 use quorate_probe::RecentCheck;
@@ -46,11 +47,19 @@ impl Node {
     /// Why this node changes nothing. It names the leader, because a change is made where the person's certificate is checked.
     pub(super) fn no_leader(&self) -> ClusterError {
         let is_alive = self.raft.live_leader().is_some();
-        let why = match self.raft.leadership().borrow().leader {
-            Some((id, _)) if id == self.raft.id() => "this node was elected last, but no quorum confirms it".to_owned(),
+        let leader = self.raft.leadership().borrow().leader.clone();
+        let why = match leader {
+            Some((id, _)) if id == self.raft.id() => {
+                "this node was elected last, but no quorum confirms it".to_owned()
+            }
             Some((id, _)) if is_alive => format!("node {id} leads, and only the leader does this"),
-            Some((id, _)) => format!("the last leader, node {id}, is silent, and no new one is elected yet"),
-            None => "no leader is known: an election is under way, or too few nodes can talk to each other".to_owned(),
+            Some((id, _)) => {
+                format!("the last leader, node {id}, is silent, and no new one is elected yet")
+            }
+            None => format!(
+                "no leader is known: {}",
+                findings::what_is_missing(&self.membership())
+            ),
         };
         self.unavailable(why, None)
     }
@@ -80,12 +89,7 @@ impl Node {
         let (id, member) = self
             .other_leader()
             .ok_or_else(|| self.no_leader().to_string())?;
-        match self
-            .raft
-            .peers()
-            .report(id, &member, &report, ANSWER_TIMEOUT)
-            .await
-        {
+        match self.raft.peers().report(id, &member, &report).await {
             Ok(answer) => Ok(ReportReply {
                 needs_full: answer.needs_full.then_some(answer.last_seq),
             }),
@@ -152,18 +156,21 @@ impl Node {
     }
 
     /// Asks every peer for its status, again and again. This is the node's own control: if fewer than half of the peers answer,
-    /// the node may be cut off. `reached` says which peers did, for the evidence.
+    /// the node may be cut off. `reached` says which peers did and can store: only those count for readiness.
     pub(super) async fn watch_peers(
         raft: Raft,
         control_works: watch::Sender<bool>,
         reached: watch::Sender<BTreeMap<NodeId, bool>>,
     ) {
         loop {
-            let results = raft.ask_peers(ANSWER_TIMEOUT).await;
+            let mut results = raft.ask_peers(ANSWER_TIMEOUT).await;
             let works =
                 results.values().filter(|is_reached| **is_reached).count() * 2 >= results.len();
             if *control_works.borrow() != works {
                 control_works.send_replace(works);
+            }
+            for (peer, is_reached) in &mut results {
+                *is_reached &= raft.can_store(*peer);
             }
             reached.send_replace(results);
             sleep(PEER_CHECK_INTERVAL).await;

@@ -1,102 +1,165 @@
 //! Sends the node's reports to the leader: at each tick, and at once when there is news or a new leader.
+//!
+//! The leader answers a report when it is committed. If that takes long, the next reports go out all the same.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use futures::future::BoxFuture;
+use futures::stream::FuturesOrdered;
+use futures::{FutureExt, StreamExt};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use tracing::debug;
 
 use super::Node;
 use super::certificates::{self, seconds_since_1970};
 use quorate_base::runtime::WallClock;
-use quorate_core::{State, millis};
+use quorate_core::{Report, State, millis};
 use quorate_leader::{ReportReply, TermClocks};
-use quorate_raft::ANSWER_TIMEOUT;
 
-/// The least time between two reports. When a whole region dies, the failures of its endpoints share a few reports.
+/// The least time between an answer and the next report. When a whole region dies, the failures of its endpoints share a few reports.
 const SPACING: Duration = Duration::from_millis(30);
+/// How long a report waits for the answer to the one before it.
+const PATIENCE: Duration = Duration::from_millis(100);
+/// How many reports may wait for their answers.
+const UNANSWERED_LIMIT: usize = 64;
 /// How many reports the state of a follower may be behind, and still show the leader's clock.
 const ACCEPTED_LIMIT: usize = 8;
 
-/// A report that the leader took: its number, and the time from the question to the answer.
-type Accepted = (u64, RangeInclusive<Instant>);
+/// The number of a report, when it was sent, and its answer.
+type Answer = (u64, Instant, Result<ReportReply, String>);
+
+struct Reporter<'n> {
+    node: &'n Node,
+    /// Differs between two starts of the node.
+    process: u64,
+    unanswered: FuturesOrdered<BoxFuture<'n, Answer>>,
+    /// The last reports that the leader took, each with the time from the question to the answer.
+    accepted: VecDeque<(u64, RangeInclusive<Instant>)>,
+    /// Until a leader has taken one, the numbers of this process may be those of an earlier one. Nothing may build on them.
+    was_accepted: bool,
+    has_leader: bool,
+    was_timed: bool,
+}
 
 impl Node {
     /// Reports until dropped. `clocks` learns from the reports how each leader's clock relates to this node's.
     pub(super) async fn report(self: Arc<Self>, every: Duration, clocks: TermClocks) {
-        let mut accepted = VecDeque::new();
         let mut tick = interval(every);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut leadership = self.raft.leadership();
-        let mut is_answered = true;
-        let process = millis(WallClock::default().now());
-        let mut was_timed = false;
+        let mut reporter = Reporter {
+            node: &self,
+            process: millis(WallClock::default().now()),
+            unanswered: FuturesOrdered::new(),
+            accepted: VecDeque::new(),
+            was_accepted: false,
+            has_leader: true,
+            was_timed: false,
+        };
+        let mut not_before = Instant::now();
         loop {
-            tokio::select! {
-                _ = tick.tick() => {}
-                // Without a leader the news stays, and would trigger the next report at once.
-                () = self.prober.wait_until_urgent(), if is_answered => {}
-                Ok(()) = leadership.changed() => leadership.mark_changed(),
-            }
-            self.read_leaders_clock(&mut accepted, &clocks);
-            let peers = self.reachable_peers.borrow().clone();
-            self.prober.tracker().set_peers(&peers);
-            let expires = certificates::expires_soon(&self.tls.borrow()).map(seconds_since_1970);
-            self.prober.tracker().set_certificate_expires(expires);
-            // Opinions do not outlive their term, so a new leader needs all of them.
-            let is_full = leadership.has_changed().unwrap_or_default();
-            leadership.mark_unchanged();
-            // The first report with a timing is full too, so that it has the failures that go on.
-            let is_timed = self.raft.with_state(State::dates_outages);
-            let is_full = is_full || is_timed != was_timed;
-            was_timed = is_timed;
-            let sent = Instant::now();
-            let report = {
-                let mut tracker = self.prober.tracker();
-                let mut report = tracker.next_report(sent.into_std(), is_full);
-                report.timing = tracker
-                    .timing(&report, process, sent.into_std())
-                    .filter(|_| is_timed);
-                report
-            };
-            let seq = report.seq;
-            let mut successor = leadership.clone();
-            let answer = tokio::select! {
-                answer = timeout(ANSWER_TIMEOUT, self.send_report(report)) => answer,
-                Ok(()) = successor.changed() => Ok(Err("another leader was elected".to_owned())),
-            };
-            is_answered = matches!(answer, Ok(Ok(_)));
-            match answer {
-                Ok(Ok(ReportReply { needs_full: None })) => {
-                    debug!(seq, "the leader took the report");
-                    self.prober.tracker().on_accepted(seq);
-                    if accepted.len() == ACCEPTED_LIMIT {
-                        accepted.pop_front();
-                    }
-                    accepted.push_back((seq, sent..=Instant::now()));
+            let (may_send, has_leader) = (reporter.may_send(), reporter.has_leader);
+            let is_due = async {
+                if not_before > Instant::now() {
+                    sleep_until(not_before).await;
                 }
-                Ok(Ok(ReportReply {
-                    needs_full: Some(last),
-                })) => self.prober.tracker().on_refused(seq, last),
-                Ok(Err(why)) => debug!(seq, "the report reached no leader: {why}"),
-                Err(_) => debug!(seq, "the report was not answered in time"),
+                tokio::select! {
+                    _ = tick.tick() => {}
+                    // Without a leader the news stays, and would trigger the next report at once.
+                    () = self.prober.wait_until_urgent(), if has_leader => {}
+                }
+            };
+            let is_new_leader = tokio::select! {
+                biased;
+                Ok(()) = leadership.changed() => true,
+                Some(answer) = reporter.unanswered.next() => {
+                    if reporter.unanswered.is_empty() {
+                        not_before = Instant::now() + SPACING;
+                    }
+                    reporter.take(answer);
+                    continue;
+                }
+                () = is_due, if may_send => false,
+            };
+            reporter.read_leaders_clock(&clocks);
+            // Opinions do not outlive their term, so a new leader needs all of them.
+            reporter.send(is_new_leader);
+            not_before = Instant::now() + PATIENCE;
+        }
+    }
+}
+
+impl Reporter<'_> {
+    fn may_send(&self) -> bool {
+        // The leader of an earlier release would put two reports of this node into one entry, and lose the timing of the first.
+        let may_overlap = || self.was_accepted && self.node.raft.leader_has_this_release();
+        self.unanswered.is_empty() || self.unanswered.len() < UNANSWERED_LIMIT && may_overlap()
+    }
+
+    fn send(&mut self, is_full: bool) {
+        let (node, sent) = (self.node, Instant::now());
+        let report = self.next_report(is_full, sent);
+        if report.base.is_none() {
+            // It replaces them.
+            self.unanswered = FuturesOrdered::new();
+        }
+        if self.was_accepted {
+            node.prober.tracker().build_on(report.seq);
+        }
+        let answer = async move { (report.seq, sent, node.send_report(report).await) };
+        self.unanswered.push_back(answer.boxed());
+    }
+
+    fn next_report(&mut self, is_full: bool, now: Instant) -> Report {
+        let node = self.node;
+        let peers = node.reachable_peers.borrow().clone();
+        let expires = certificates::expires_soon(&node.tls.borrow()).map(seconds_since_1970);
+        // The first report with a timing is full too, so that it has the failures that go on.
+        let is_timed = node.raft.with_state(State::dates_outages);
+        let is_full = std::mem::replace(&mut self.was_timed, is_timed) != is_timed || is_full;
+
+        let mut tracker = node.prober.tracker();
+        tracker.set_peers(&peers);
+        tracker.set_certificate_expires(expires);
+        let mut report = tracker.next_report(now.into_std(), is_full);
+        let timing = tracker.timing(&report, self.process, now.into_std());
+        report.timing = timing.filter(|_| is_timed);
+        report
+    }
+
+    fn take(&mut self, (seq, sent, answer): Answer) {
+        self.has_leader = answer.is_ok();
+        let mut tracker = self.node.prober.tracker();
+        match answer.map(|reply| reply.needs_full) {
+            Ok(None) => {
+                debug!(seq, "the leader took the report");
+                tracker.on_accepted(seq);
+                self.was_accepted = true;
+                if self.accepted.len() == ACCEPTED_LIMIT {
+                    self.accepted.pop_front();
+                }
+                self.accepted.push_back((seq, sent..=Instant::now()));
             }
-            if !is_answered {
-                self.prober.tracker().on_unanswered();
+            Ok(Some(last)) => tracker.on_refused(seq, last),
+            Err(why) => {
+                debug!(seq, "the report reached no leader: {why}");
+                tracker.on_unanswered();
             }
-            sleep(SPACING).await;
         }
     }
 
     /// Notes when the leader received the last report of this node that the state has.
-    fn read_leaders_clock(&self, accepted: &mut VecDeque<Accepted>, clocks: &TermClocks) {
-        self.raft.with_state(|state| {
-            let Some(logged) = state.observations().get(&self.raft.id()) else {
+    fn read_leaders_clock(&mut self, clocks: &TermClocks) {
+        let raft = &self.node.raft;
+        raft.with_state(|state| {
+            let Some(logged) = state.observations().get(&raft.id()) else {
                 return;
             };
-            while let Some((seq, within)) = accepted.pop_front_if(|(seq, _)| *seq <= logged.seq) {
+            let is_applied = |(seq, _): &mut (u64, _)| *seq <= logged.seq;
+            while let Some((seq, within)) = self.accepted.pop_front_if(is_applied) {
                 if seq == logged.seq {
                     clocks.note(logged.term, logged.received_at, within);
                 }

@@ -2,6 +2,7 @@
 //!
 //! To know a leader is not enough: a leader that has lost its quorum still calls itself one, and a follower may still hear it. So a
 //! node becomes current by a read that a quorum confirms. It stays so while it applies entries, because a quorum committed them.
+//! A quorum that answers and cannot store confirms only an old state, so that is stale too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,9 +59,10 @@ impl Node {
             return Standing::Retired(Retirement::Removed);
         }
         // A quorum outweighs a peer's word. Otherwise one node that was taken over could retire all others.
-        if self.quorum_sign.borrow().is_within(STALE_AFTER) {
+        let has_quorum = self.quorum_sign.borrow().is_within(STALE_AFTER);
+        if has_quorum && self.raft.has_storing_majority() {
             Standing::Current
-        } else if self.raft.is_called_removed() {
+        } else if !has_quorum && self.raft.is_called_removed() {
             Standing::Retired(Retirement::Removed)
         } else {
             Standing::Stale

@@ -1,14 +1,15 @@
 //! Turns observations into reports, and tracks what the replicated state already knows of them.
 //!
 //! Pure: it takes `Instant`s as data and does no I/O. It never judges: rise, fall and verdicts belong to the state. While the
-//! node is blind, it counts nothing of an endpoint until that has passed `rise` times: then only the controls are cut off. The protocol is that of [`quorate_core::report`]: at most one report is
-//! in flight, and if its fate is unknown, the next one is full. News that does not fit into one report follows in the next.
+//! node is blind, it counts nothing of an endpoint until that has passed `rise` times: then only the controls are cut off. The protocol is that of [`quorate_core::report`]: a report
+//! builds on the last one that was accepted, or that is expected to be. If the fate of one is unknown, the next is full. News that does
+//! not fit into one report follows in the next.
 //!
 //! ```text
-//!         next_report             on_accepted
-//!   Idle ─────────────▶ InFlight ─────────────▶ Idle, the next report is a delta on this one
-//!                          │ on_refused, on_unanswered
-//!                          └──────────────────▶ Idle, the next report is full
+//!         next_report             on_accepted, build_on
+//!   Idle ─────────────▶ InFlight ───────────────────────▶ Idle, the next report is a delta on this one
+//!                          │ on_refused, on_unanswered (also after build_on)
+//!                          └────────────────────────────▶ Idle, the next report is full
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -53,9 +54,11 @@ pub struct ReportTracker {
     timed_sight: Option<Instant>,
     /// The number of the last report.
     seq: u64,
-    /// The last accepted report, which the next delta builds on. `None`: the next report is full.
+    /// The report that the next delta builds on. `None`: the next report is full.
     base: Option<u64>,
     in_flight: Option<InFlight>,
+    /// The reports since the last full one that are built on, and not answered.
+    expected: BTreeSet<u64>,
     is_urgent: bool,
     overdue: BTreeSet<EndpointId>,
     /// The endpoints with a spell that the state may not know as it is.
@@ -371,8 +374,10 @@ impl ReportTracker {
 
     /// The report to send now. The fate of one that is still in flight counts as unknown.
     pub fn next_report(&mut self, now: Instant, force_full: bool) -> Report {
-        self.on_unanswered();
-        let base = if force_full { None } else { self.base };
+        if force_full || self.in_flight.is_some() {
+            self.give_up();
+        }
+        let base = self.base;
         let is_full = base.is_none();
         self.seq = self.seq.saturating_add(1);
         self.is_urgent = false;
@@ -486,8 +491,10 @@ impl ReportTracker {
         })
     }
 
-    /// The state accepted report `seq`. Ignored unless that one is in flight.
-    pub fn on_accepted(&mut self, seq: u64) {
+    /// The next report builds on this one without waiting for its answer. Ignored unless `seq` is in flight.
+    ///
+    /// Spells are kept until the answer comes: a full report can replace runs that were lost, but not the end of a spell.
+    pub fn build_on(&mut self, seq: u64) {
         let Some(report) = self.in_flight.take_if(|report| report.seq == seq) else {
             return;
         };
@@ -501,33 +508,46 @@ impl ReportTracker {
                 runs.set_reported(reported);
             }
         }
-        self.with_spell_news.retain(|id| {
-            self.endpoints.get_mut(id).is_some_and(|runs| {
-                runs.spells.confirm(seq);
-                runs.spells.has_news()
-            })
-        });
         if report.self_check.is_some() {
             self.reported_self_check = report.self_check;
         }
         self.base = Some(seq);
+        self.expected.insert(seq);
+    }
+
+    /// The state accepted report `seq`. Ignored unless its answer is awaited.
+    pub fn on_accepted(&mut self, seq: u64) {
+        self.build_on(seq);
+        if self.expected.remove(&seq) {
+            self.with_spell_news.retain(|id| {
+                let runs = self.endpoints.get_mut(id);
+                runs.is_some_and(|runs| runs.spells.confirm(seq))
+            });
+        }
     }
 
     /// The state refused report `seq`, and `last` is the last one that it accepted. The next report is full, with a higher
-    /// number than both. Ignored unless `seq` is in flight.
+    /// number than both. Ignored unless the answer to `seq` is awaited.
     pub fn on_refused(&mut self, seq: u64, last: u64) {
-        if self.in_flight.take_if(|report| report.seq == seq).is_some() {
+        let is_in_flight = self.in_flight.as_ref().is_some_and(|it| it.seq == seq);
+        if is_in_flight || self.expected.contains(&seq) {
+            self.give_up();
             self.seq = self.seq.max(last);
-            self.base = None;
             self.is_urgent = true;
         }
     }
 
-    /// No answer came: the report in flight may or may not take effect. The next report is full.
+    /// No answer came: the reports under way may or may not take effect. The next report is full.
     pub fn on_unanswered(&mut self) {
-        if self.in_flight.take().is_some() {
-            self.base = None;
+        if self.in_flight.is_some() || !self.expected.is_empty() {
+            self.give_up();
         }
+    }
+
+    fn give_up(&mut self) {
+        self.in_flight = None;
+        self.expected.clear();
+        self.base = None;
     }
 }
 

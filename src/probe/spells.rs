@@ -71,8 +71,8 @@ impl Spells {
         }
     }
 
-    /// The state has accepted this report.
-    pub fn confirm(&mut self, seq: u64) {
+    /// The state has accepted this report. Returns whether there is more that it must accept.
+    pub fn confirm(&mut self, seq: u64) -> bool {
         self.kept.retain_mut(|spell| {
             let is_known = spell.sent_in == Some(seq);
             if is_known {
@@ -80,6 +80,8 @@ impl Spells {
             }
             !is_known || spell.end.is_none()
         });
+        let is_open = |spell: &Spell| spell.sent_in.is_none_or(|sent_in| sent_in > seq);
+        self.kept.iter().any(is_open)
     }
 
     pub fn has_news(&self) -> bool {

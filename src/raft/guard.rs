@@ -7,15 +7,17 @@
 //!   new, so it passes.
 //! * While a leader is alive, no other node takes its place, unless that leader handed over to it.
 //! * One message raises the term by at most [`TERM_STEP`].
+//! * Entries and snapshots agree with what is committed here. openraft asserts that, and would panic.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use openraft::raft::AppendEntriesRequest;
 use openraft::{Instant as _, async_runtime::watch::WatchReceiver};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::{ANSWER_TIMEOUT, Leadership, Member, Raft, lease, peer_status, types::Vote};
+use super::types::{LogId, TypeConfig, Vote};
+use super::{ANSWER_TIMEOUT, Leadership, Member, Raft, lease, peer_status};
 use quorate_core::NodeId;
 
 /// How far a message may raise the term. An election raises it by one.
@@ -26,67 +28,49 @@ pub(super) fn is_plausible(term: u64, vote: &Vote) -> bool {
     vote.leader_id.term <= term.saturating_add(TERM_STEP)
 }
 
-/// What this node heard of its leader.
-#[derive(Debug, Default)]
-pub(super) struct HeardLeader(Mutex<Heard>);
-
-#[derive(Debug, Default, Clone, Copy)]
-struct Heard {
-    /// When the leader's last message arrived.
-    at: Option<Instant>,
-    /// The term in which the leader handed over, and to whom.
-    successor: Option<(u64, NodeId)>,
+/// Whether two entries cannot be in one log, where a later index has a greater id.
+pub(super) fn contradict(one: LogId, other: LogId) -> bool {
+    one.cmp(&other) != one.index().cmp(&other.index())
 }
 
-impl HeardLeader {
-    fn get(&self) -> Heard {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+/// The last entry that is committed here once the request is taken. Fails if the request does not fit `committed`.
+fn committed_after(
+    request: &AppendEntriesRequest<TypeConfig>,
+    committed: Option<LogId>,
+) -> Result<Option<LogId>, Status> {
+    let entries = request.entries.iter().map(|entry| entry.log_id);
+    let sent = request.prev_log_id.into_iter().chain(entries);
+    let fits = |id: LogId| {
+        let mut known = committed.into_iter().chain(request.leader_commit);
+        !known.any(|known| contradict(id, known))
+    };
+    if !sent.clone().chain(request.leader_commit).all(fits) {
+        return Err(Status::failed_precondition(
+            "the entries do not match this log",
+        ));
     }
-
-    /// Notes that the leader of `term` hands over to a node.
-    pub(super) fn hands_over(&self, term: u64, to: NodeId) {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .successor = Some((term, to));
-    }
-
-    /// When this node heard from its leader last.
-    pub(super) fn last(&self) -> Option<Instant> {
-        self.get().at
-    }
-
-    fn hear(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).at = Some(Instant::now());
-    }
+    Ok(committed.max(request.leader_commit.min(sent.last())))
 }
 
 impl Raft {
-    /// The leader, unless it has been silent for `ANSWER_TIMEOUT`.
+    /// The leader, unless it has been silent for `ANSWER_TIMEOUT` and for as long as this node has promised to wait.
     pub fn live_leader(&self) -> Option<(NodeId, Member)> {
-        self.leader_heard_within(ANSWER_TIMEOUT)
+        let leader = self.leadership().borrow().leader.clone()?;
+        (self.heard_within(ANSWER_TIMEOUT) == Some(leader.0)).then_some(leader)
     }
 
-    /// The leader, if a quorum or this node has heard from it within this time.
-    fn leader_heard_within(&self, limit: Duration) -> Option<(NodeId, Member)> {
-        let Leadership {
-            leader, is_leader, ..
-        } = self.leadership().borrow().clone();
-        let is_alive = if is_leader {
+    /// The leader that a quorum or this node has heard from within this time, or that has this node's promise.
+    fn heard_within(&self, limit: Duration) -> Option<NodeId> {
+        if self.leadership().borrow().is_leader {
             let metrics = self.0.openraft.metrics().borrow_watched().clone();
             // A single voter needs no acknowledgement.
             let is_alone = metrics.membership_config.voter_ids().count() == 1;
-            is_alone
-                || metrics
-                    .last_quorum_acked
-                    .is_some_and(|at| at.elapsed() < limit)
-        } else {
-            self.heard_leader()
-                .get()
-                .at
-                .is_some_and(|at| at.elapsed() < limit)
-        };
-        leader.filter(|_| is_alive)
+            let is_answered = (metrics.last_quorum_acked).is_some_and(|at| at.elapsed() < limit);
+            return (is_alone || is_answered).then_some(self.id());
+        }
+        let heard = self.hearing().last();
+        let (leader, at) = heard.leader.filter(|(id, _)| *id != self.id())?;
+        (at.elapsed() < limit || heard.promised_until > Some(Instant::now())).then_some(leader)
     }
 
     /// Whether the log says that node `id` was removed from the cluster.
@@ -119,15 +103,7 @@ impl Raft {
         }
         let (term, current) = (vote.leader_id.term, self.leadership().borrow().term);
         // A node that has not joined a cluster yet accepts any term.
-        let is_new = self
-            .0
-            .openraft
-            .metrics()
-            .borrow_watched()
-            .membership_config
-            .nodes()
-            .next()
-            .is_none();
+        let is_new = self.membership().nodes().next().is_none();
         if !is_plausible(current, vote) && !is_new {
             return Err(Status::failed_precondition(format!(
                 "term {term} is too far ahead of term {current}"
@@ -136,8 +112,13 @@ impl Raft {
         Ok(())
     }
 
-    /// Checks the vote in a message that only a leader sends.
-    pub(super) fn check_leader(&self, caller: NodeId, vote: &Vote) -> Result<(), Status> {
+    /// Checks the vote in a message that only a leader sends. If the sender leads, it gets this node's `promise`.
+    pub(super) fn check_leader(
+        &self,
+        caller: NodeId,
+        vote: &Vote,
+        promise: Duration,
+    ) -> Result<(), Status> {
         self.check_vote(caller, vote)?;
         if !vote.committed {
             return Err(Status::invalid_argument(
@@ -145,22 +126,42 @@ impl Raft {
             ));
         }
         let Leadership { term, leader, .. } = self.leadership().borrow().clone();
-        if leader.is_some_and(|(leader, _)| leader == caller) {
-            self.heard_leader().hear();
-        } else if vote.leader_id.term > term
-            && !self.is_successor(caller)
-            && self.leader_heard_within(lease(self.0.round_trip)).is_some()
+        let is_known = leader.as_ref().is_some_and(|(id, _)| *id == caller);
+        let is_new = vote.leader_id.term > term || vote.leader_id.term == term && leader.is_none();
+        let rival = self.heard_within(lease(self.0.round_trip));
+        if vote.leader_id.term > term
+            && !is_known
+            && rival.is_some_and(|id| id != caller)
+            && self.named_by(&self.hearing().last(), caller).is_none()
         {
             return Err(Status::failed_precondition(format!(
                 "node {caller} does not lead: another leader is alive"
             )));
         }
+        if is_known || is_new {
+            self.hearing().hear_leader(caller, promise);
+        }
+        Ok(())
+    }
+
+    /// Checks a leader's entries. `committed` is what the earlier requests of its stream have committed: openraft may not have seen
+    /// them yet.
+    pub(super) fn check_entries(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+        committed: &mut Option<LogId>,
+    ) -> Result<(), Status> {
+        // A replaced leader may have other entries. openraft answers it with the newer term.
+        if request.vote.leader_id.term < self.leadership().borrow().term {
+            return Ok(());
+        }
+        *committed = committed_after(request, self.committed().max(*committed))?;
         Ok(())
     }
 
     /// Checks the sender's vote before the snapshot is received, because a snapshot is large.
     pub(super) fn check_snapshot_sender(&self, caller: NodeId, vote: &Vote) -> Result<(), Status> {
-        self.check_leader(caller, vote)?;
+        self.check_leader(caller, vote, lease(self.0.round_trip))?;
         let Leadership { term, leader, .. } = self.leadership().borrow().clone();
         let is_superseded =
             vote.leader_id.term == term && leader.is_some_and(|(leader, _)| leader != caller);
@@ -171,9 +172,34 @@ impl Raft {
         }
         Ok(())
     }
+}
 
-    /// Whether the current leader handed over to this node.
-    pub(super) fn is_successor(&self, id: NodeId) -> bool {
-        self.heard_leader().get().successor == Some((self.leadership().borrow().term, id))
+#[cfg(test)]
+mod tests {
+    use openraft::entry::RaftEntry as _;
+
+    use super::*;
+    use crate::types::{Entry, log_id};
+
+    #[test]
+    fn entries_must_agree_with_what_is_committed() {
+        // The previous entry, the next one, and the leader's last committed one, each as term and index.
+        let after = |[prev, entry, commit]: [(u64, u64); 3]| {
+            let request = AppendEntriesRequest {
+                vote: Vote::new_committed(9, 1),
+                prev_log_id: Some(log_id(prev.0, prev.1)),
+                entries: vec![Entry::new_blank(log_id(entry.0, entry.1))],
+                leader_commit: Some(log_id(commit.0, commit.1)),
+            };
+            let committed = committed_after(&request, Some(log_id(3, 10))).ok()?;
+            committed.map(|id| id.index())
+        };
+        assert_eq!(after([(3, 10), (4, 11), (4, 20)]), Some(11));
+        assert_eq!(after([(2, 5), (3, 6), (3, 8)]), Some(10), "sent again");
+        assert_eq!(after([(4, 10), (4, 11), (2, 3)]), None, "another entry 10");
+        assert_eq!(after([(3, 7), (4, 8), (2, 3)]), None, "a later term before");
+        assert_eq!(after([(2, 12), (4, 13), (2, 3)]), None, "an earlier after");
+        assert_eq!(after([(3, 10), (3, 11), (5, 4)]), None, "its commit");
+        assert_eq!(after([(3, 10), (3, 11), (5, 11)]), None, "two entries 11");
     }
 }

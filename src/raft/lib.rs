@@ -11,9 +11,9 @@ mod error;
 #[path = "../../tests/fuzz/targets/raft.rs"]
 pub mod fuzz;
 mod guard;
-mod install;
 mod members;
 mod network;
+mod pace;
 mod peer_status;
 mod peers;
 mod proof;
@@ -50,9 +50,10 @@ use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 pub use self::backup::{Backup, BackupError, Restoration, StoppedNode};
+use self::election::Hearing;
 pub use self::error::{InitError, MemberError, NotApplied, NotLeader, ProposeError, StartError};
-use self::guard::HeardLeader;
 use self::network::Network;
+pub use self::pace::STALLED;
 use self::peer_status::PeerStatuses;
 pub use self::peer_status::Program;
 pub use self::peers::{Peers, ReportAnswer};
@@ -61,11 +62,11 @@ pub use self::server::PeerHandler;
 use self::server::{OpenRaft, PeerServer};
 use self::state_machine::StateMachine;
 pub use self::status::{MemberStatus, Status};
-use self::store::writer::DurableWrites;
+use self::store::syncs::DurableWrites;
 pub use self::store::{CreateError, OpenError, create_store};
 use self::store::{LogStore, MAX_ENTRY, PendingUpgrade, StoreDir};
 pub use self::types::Member;
-use self::types::{CommittedLeaderId, LogId, TypeConfig, position};
+use self::types::{CommittedLeaderId, LogId, StoredMembership, TypeConfig, position};
 pub use self::upgrade::Upgrade;
 use quorate_base::tls::{Identity, PeerTls};
 use quorate_core::{ClusterId, Command, NodeId, Position, Response, State, millis};
@@ -74,7 +75,7 @@ use quorate_stored::recording::Recorder;
 
 /// How long a peer may take to answer or to accept a connection before it counts as unreachable.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// After this time without a quorum, the outcome of a change is unknown.
+/// After this time, the outcome of a change is unknown, unless a quorum still answers.
 pub const OUTCOME_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long it may take to send a snapshot to a peer and install it there.
 const SNAPSHOT_PATIENCE: Duration = Duration::from_mins(2);
@@ -92,7 +93,7 @@ pub struct Options {
     pub node: NodeId,
     /// The directory of its store, created by [`create_store`].
     pub data: PathBuf,
-    /// The longest usual round trip between two nodes, the same on all of them. Heartbeats and elections follow from it.
+    /// The least round trip that is assumed between two nodes, the same on all of them. Heartbeats and elections follow from it.
     pub round_trip: Duration,
     /// Its certificate, for calls to its peers. New connections use the newest.
     pub tls: watch::Receiver<PeerTls>,
@@ -242,7 +243,7 @@ impl Raft {
                 store: expected,
             });
         }
-        let statuses = PeerStatuses::new(node, writes, state_machine.clone());
+        let statuses = PeerStatuses::new(node, options.round_trip, writes, state_machine.clone());
         let peers = Peers::new(options.tls, options.routes, statuses);
         let openraft = OpenRaft::new(
             node,
@@ -294,13 +295,13 @@ impl Raft {
                 RaftError::APIError(InitializeError::NotInMembers(_)) => {
                     InitError::NotAMember(self.0.id)
                 }
-                RaftError::Fatal(e) => InitError::Fatal(e.to_string()),
+                other => InitError::Fatal(other.to_string()),
             })
     }
 
     /// Adds a command to the log as the leader of exactly `term`. Returns the response once the command is applied here.
     ///
-    /// If that takes longer than [`OUTCOME_TIMEOUT`], the outcome is unknown.
+    /// Slow disks only delay that. Without a quorum, the outcome is unknown after [`OUTCOME_TIMEOUT`].
     pub async fn propose(
         &self,
         term: u64,
@@ -330,7 +331,7 @@ impl Raft {
         let command =
             wire::command_from_cbor(&cbor).map_err(|e| ProposeError::Fatal(e.to_string()))?;
         drop(cbor);
-        let give_up_at = Instant::now() + lease(self.0.round_trip);
+        let mut give_up_at = None;
         loop {
             let (responder, answer) = ProgressResponder::complete_only();
             let write = self
@@ -342,21 +343,24 @@ impl Raft {
                 .responder(responder)
                 .await
                 .map_err(|e| ProposeError::Fatal(e.to_string()))?;
-            let refusal = match tokio::time::timeout(OUTCOME_TIMEOUT, answer).await {
-                Ok(Ok(Ok(written))) => return Ok((position(written.log_id), written.data)),
-                Ok(Ok(Err(ClientWriteError::ForwardToLeader(refusal)))) => refusal,
-                Ok(Ok(Err(other))) => return Err(ProposeError::Unknown(other.to_string())),
-                Ok(Err(_)) => {
+            let refusal = match self.while_heard(answer).await {
+                Some(Ok(Ok(written))) => return Ok((position(written.log_id), written.data)),
+                Some(Ok(Err(ClientWriteError::ForwardToLeader(refusal)))) => refusal,
+                Some(Ok(Err(other))) => return Err(ProposeError::Unknown(other.to_string())),
+                Some(Err(_)) => {
                     return Err(ProposeError::Fatal(
                         "it ended before the command was applied".to_owned(),
                     ));
                 }
-                Err(_) => {
+                None => {
                     return Err(ProposeError::Unknown(
                         "no quorum answered in time".to_owned(),
                     ));
                 }
             };
+            let give_up_at = *give_up_at.get_or_insert_with(|| {
+                Instant::now() + lease(self.peers().statuses().pace_of_quorum().round_trip)
+            });
             if refusal.reason != ForwardReason::LeaseExpired || Instant::now() >= give_up_at {
                 return Err(ProposeError::NotLeader {
                     leader: known_leader(refusal),
@@ -425,13 +429,13 @@ impl Raft {
 
     /// The member with this id, if this node knows it.
     pub fn member(&self, id: NodeId) -> Option<Member> {
-        self.0
-            .openraft
-            .metrics()
-            .borrow_watched()
-            .membership_config
-            .get_node(&id)
-            .cloned()
+        self.membership().get_node(&id).cloned()
+    }
+
+    /// The last membership in this node's log.
+    fn membership(&self) -> Arc<StoredMembership> {
+        let metrics = self.0.openraft.server_metrics();
+        metrics.borrow_watched().membership_config.clone()
     }
 
     /// Leaves consensus, and waits until another process may open the store.
@@ -460,8 +464,8 @@ impl Raft {
         &self.0.peers
     }
 
-    fn heard_leader(&self) -> &HeardLeader {
-        self.0.peers.heard_leader()
+    fn hearing(&self) -> &Hearing {
+        self.0.peers.hearing()
     }
 
     pub(crate) fn openraft(&self) -> &OpenRaft {
@@ -470,8 +474,8 @@ impl Raft {
 
     /// The last committed entry that this node knows of.
     pub(crate) fn committed(&self) -> Option<LogId> {
-        let metrics = self.0.openraft.metrics().borrow_watched().clone();
-        metrics.local_committed
+        let metrics = self.0.openraft.metrics();
+        metrics.borrow_watched().local_committed
     }
 }
 
@@ -488,7 +492,7 @@ fn openraft_config(options: &Options) -> Result<Config, StartError> {
     let (round_trip, lease) = (options.round_trip, lease(options.round_trip));
     let config = Config {
         cluster_name: "quorate".to_owned(),
-        // The next two settings only limit how long an answer may take. `election` has its own timers.
+        // `election` has its own timers. These give openraft its lease, and leave room for it.
         heartbeat_interval: millis(round_trip * 4),
         election_timeout_min: millis(round_trip * 17 / 4),
         election_timeout_max: millis(lease),
@@ -497,9 +501,8 @@ fn openraft_config(options: &Options) -> Result<Config, StartError> {
         max_payload_entries: BATCH,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_every.max(1)),
         max_in_snapshot_log_to_keep: KEPT_ENTRIES.min(options.snapshot_every),
-        // A peer that lacks more entries than the log keeps gets a snapshot.
-        replication_lag_threshold: options.snapshot_every.saturating_add(KEPT_ENTRIES),
         purge_batch_size: 64.min(options.snapshot_every.max(1)),
+        // The heartbeats of a leader without a quorum could keep a connected quorum from electing.
         quorum_loss_probe_interval: Some(millis(lease * 2)),
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),

@@ -1,10 +1,14 @@
 //! Changes of the membership. Only the leader makes them, one at a time. A node id is never reused.
+//!
+//! No change is made unless a majority of the voters that it leaves answers at that moment (invariant 28).
 
 use std::{collections::BTreeSet, time::Duration};
 
+use futures::future::join_all;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
+use tokio::sync::MutexGuard;
 use tonic::Code;
 use tracing::{info, warn};
 
@@ -13,7 +17,7 @@ use super::{
     ANSWER_TIMEOUT, BATCH, Member, MemberError, MemberStatus, NotLeader, OUTCOME_TIMEOUT, Raft,
     known_leader,
 };
-use quorate_core::{MembershipChange, NodeId};
+use quorate_core::{MembershipChange, NodeId, Sabotage};
 
 /// How long a replacement waits for the new member to catch up.
 const CATCH_UP: Duration = Duration::from_secs(45);
@@ -56,30 +60,28 @@ impl Raft {
         }
         self.voters()?;
         self.greet(id, &member).await?;
-        self.finish_change(self.0.openraft.add_learner(id, member, false))
+        let _alone = self.begin_change().await?;
+        self.outcome_of(Box::pin(self.0.openraft.add_learner(id, member, false)))
             .await
     }
 
     /// Makes a learner a voter. It must have nearly the whole log.
     pub async fn promote(&self, id: NodeId) -> Result<(), MemberError> {
         self.check_caught_up(id)?;
-        let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-        self.finish_change(self.0.openraft.change_membership(change, true))
-            .await
+        self.change_voters(None, Some(id)).await
     }
 
     /// Removes a member for good.
     pub async fn remove(&self, id: NodeId) -> Result<(), MemberError> {
-        let ids = BTreeSet::from([id]);
-        let change = if self.voters()?.contains(&id) {
-            ChangeMembers::RemoveVoters(ids)
-        } else {
-            ChangeMembers::RemoveNodes(ids)
-        };
+        let is_voter = self.voters()?.contains(&id);
         if self.member(id).is_none() {
             return Err(MemberError::Refused(format!("node {id} is not a member")));
         }
-        self.finish_change(self.0.openraft.change_membership(change, false))
+        if is_voter {
+            return self.change_voters(Some(id), None).await;
+        }
+        let _alone = self.begin_change().await?;
+        self.commit_change(ChangeMembers::RemoveNodes(BTreeSet::from([id])))
             .await
     }
 
@@ -117,15 +119,86 @@ impl Raft {
         if tokio::time::timeout(timeout, progress).await.is_err() {
             self.check_caught_up(id)?;
         }
-        self.finish_change(async {
-            // Other changes may have ended while the new node caught up.
-            let mut voters = self.present_voters();
-            voters.remove(&old);
-            voters.insert(id);
-            let change = ChangeMembers::ReplaceAllVoters(voters);
-            self.0.openraft.change_membership(change, false).await
-        })
-        .await
+        self.change_voters(Some(old), Some(id)).await
+    }
+
+    async fn change_voters(
+        &self,
+        leaving: Option<NodeId>,
+        joining: Option<NodeId>,
+    ) -> Result<(), MemberError> {
+        let _alone = self.begin_change().await?;
+        let membership = self.membership();
+        let mut voters = (membership.get_joint_config().last().cloned()).unwrap_or_default();
+        voters.retain(|id| Some(*id) != leaving);
+        voters.extend(joining);
+        if !Sabotage::UncheckedMembers.active() {
+            self.check_quorum(&voters).await?;
+        }
+        self.commit_change(ChangeMembers::ReplaceAllVoters(voters))
+            .await
+    }
+
+    /// Fails unless these voters could elect a leader and commit now.
+    async fn check_quorum(&self, voters: &BTreeSet<NodeId>) -> Result<(), MemberError> {
+        let asked = voters.iter().map(async |id| (*id, self.absence(*id).await));
+        let (mut present, mut absences) = (vec![], vec![]);
+        for (id, absence) in join_all(asked).await {
+            match absence {
+                Some(why) => absences.push(why),
+                None => present.push(id),
+            }
+        }
+        let (all, needed) = (voters.len(), voters.len() / 2 + 1);
+        let why = if all == 0 {
+            "the last voter cannot be removed".to_owned()
+        } else if present.len() < needed {
+            format!(
+                "that would lose the quorum: {needed} of {all} voters would be needed, and {}. Repair that first, or remove that node",
+                absences.join(", and ")
+            )
+        } else if !self.could_elect(&present, needed).await {
+            "that would lose the quorum: the other voters do not reach each other. Repair the network between them first".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(MemberError::Refused(why))
+    }
+
+    /// Whether one of these nodes reaches so many of them. Their reports may lag behind a restart, so this waits a moment.
+    async fn could_elect(&self, nodes: &[NodeId], needed: usize) -> bool {
+        let could_lead = |leader: &NodeId| {
+            let reached = |id: &&NodeId| self.with_state(|state| state.are_linked(*leader, **id));
+            *leader == self.id() || nodes.iter().filter(reached).count() >= needed
+        };
+        let mut applied = self.applied();
+        let linked = async {
+            while !nodes.iter().any(could_lead) {
+                applied.changed().await.ok()?;
+            }
+            Some(())
+        };
+        tokio::time::timeout(OUTCOME_TIMEOUT, linked).await == Ok(Some(()))
+    }
+
+    /// Why a member could not take part in a commit now.
+    async fn absence(&self, id: NodeId) -> Option<String> {
+        let Some(member) = self.member(id) else {
+            return Some(format!("node {id} is not a member"));
+        };
+        let statuses = self.peers().statuses();
+        let trouble = if id != self.id() && !self.ask_status(id, &member, ANSWER_TIMEOUT).await {
+            "does not answer"
+        } else if statuses.refusal(id).is_some() {
+            "is refused"
+        } else if statuses.needs_upgrade(id).is_some() {
+            "cannot read the log"
+        } else if statuses.stall(id).is_some() {
+            "cannot store"
+        } else {
+            return None;
+        };
+        Some(format!("node {id} ({}) {trouble}", member.site))
     }
 
     /// Transfers the leadership to the voter `to`, and waits until it leads.
@@ -140,6 +213,9 @@ impl Raft {
             // openraft would step down, and another node would be elected.
             return Ok(());
         }
+        if let Some(why) = self.absence(to).await {
+            return Err(MemberError::Refused(format!("{why}, so it cannot lead")));
+        }
         let trigger = self.0.openraft.trigger();
         trigger
             .transfer_leader(to)
@@ -147,7 +223,8 @@ impl Raft {
             .map_err(|e| MemberError::Fatal(e.to_string()))?;
         let mut leadership = self.leadership();
         let led = leadership.wait_for(|l| l.leader.as_ref().is_some_and(|(id, _)| *id == to));
-        match tokio::time::timeout(OUTCOME_TIMEOUT, led).await {
+        let patience = OUTCOME_TIMEOUT.max(self.peers().patience(to) * 2);
+        match tokio::time::timeout(patience, led).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(MemberError::Fatal(
                 "it ended during the transfer".to_owned(),
@@ -158,23 +235,22 @@ impl Raft {
         }
     }
 
-    /// Transfers the leadership to the voter that has applied most, if this node leads. A node that stops does so first: the
-    /// others need not notice its silence then.
-    pub async fn hand_over(&self) {
-        let can_lead = |member: &MemberStatus| {
+    /// The other voter that could lead and has applied most, if this node leads.
+    pub fn best_successor(&self) -> Option<NodeId> {
+        let status = self.status();
+        let can_lead = |member: &&MemberStatus| {
             let takes_part = member.refused.is_none() && member.needs_upgrade.is_none();
-            member.id != self.id() && member.voter && takes_part && member.silent < ANSWER_TIMEOUT
+            let works = member.silent < ANSWER_TIMEOUT && member.stall.is_none();
+            member.id != self.id() && member.voter && takes_part && works
         };
-        let successor = self
-            .status()
-            .members
-            .into_iter()
-            .filter(can_lead)
-            .max_by_key(|member| member.applied);
-        let Some(to) = successor
-            .filter(|_| self.leadership().borrow().is_leader)
-            .map(|member| member.id)
-        else {
+        let successors = status.members.iter().filter(can_lead);
+        let best = successors.max_by_key(|member| member.applied)?;
+        self.leadership().borrow().is_leader.then_some(best.id)
+    }
+
+    /// Transfers the leadership, if this node has it. A node that stops does so first: the others need not notice its silence then.
+    pub async fn hand_over(&self) {
+        let Some(to) = self.best_successor() else {
             return;
         };
         match self.transfer_leader(to).await {
@@ -192,16 +268,7 @@ impl Raft {
             }
             .into());
         }
-        Ok(self.present_voters())
-    }
-
-    fn present_voters(&self) -> BTreeSet<NodeId> {
-        let metrics = self.0.openraft.metrics();
-        metrics
-            .borrow_watched()
-            .membership_config
-            .voter_ids()
-            .collect()
+        Ok(self.membership().voter_ids().collect())
     }
 
     fn check_caught_up(&self, id: NodeId) -> Result<(), MemberError> {
@@ -242,11 +309,9 @@ impl Raft {
         ))
     }
 
-    async fn finish_change<T>(
-        &self,
-        change: impl Future<Output = Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>>,
-    ) -> Result<(), MemberError> {
-        let Ok(_alone) = tokio::time::timeout(OUTCOME_TIMEOUT, self.0.member_change.lock()).await
+    /// Waits for the end of other changes. The next begins when the result is dropped.
+    async fn begin_change(&self) -> Result<MutexGuard<'_, ()>, MemberError> {
+        let Ok(alone) = tokio::time::timeout(OUTCOME_TIMEOUT, self.0.member_change.lock()).await
         else {
             return Err(MemberError::Refused(
                 "another change of the members is under way: try again when it has ended"
@@ -262,7 +327,7 @@ impl Raft {
             self.second_half().await?;
             return Err(NotLeader { leader: None }.into());
         }
-        outcome_of(Box::pin(change)).await
+        Ok(alone)
     }
 
     /// Until consensus stops: completes each change whose caller has given up, or whose leader was lost, after its first half.
@@ -296,38 +361,42 @@ impl Raft {
     }
 
     async fn second_half(&self) -> Result<(), MemberError> {
-        let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
-        outcome_of(Box::pin(
-            self.0.openraft.change_membership(no_change, false),
-        ))
-        .await
+        self.commit_change(ChangeMembers::AddVoterIds(BTreeSet::new()))
+            .await
+    }
+
+    async fn commit_change(
+        &self,
+        change: ChangeMembers<NodeId, Member>,
+    ) -> Result<(), MemberError> {
+        self.outcome_of(Box::pin(self.0.openraft.change_membership(change, false)))
+            .await
     }
 
     /// Whether a change that removes this node has stopped halfway, with the old and the new voters both in force.
     fn is_leaving(&self) -> bool {
-        let metrics = self.0.openraft.metrics();
-        let metrics = metrics.borrow_watched();
-        let sets = metrics.membership_config.get_joint_config();
-        matches!(&sets[..], [_, .., new] if !new.contains(&self.id()))
+        let membership = self.membership();
+        matches!(&membership.get_joint_config()[..], [_, .., new] if !new.contains(&self.id()))
     }
-}
 
-async fn outcome_of<T>(
-    change: impl Future<Output = Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>>,
-) -> Result<(), MemberError> {
-    match tokio::time::timeout(OUTCOME_TIMEOUT * 2, change).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => Err(NotLeader {
-            leader: known_leader(to),
+    async fn outcome_of<T>(
+        &self,
+        change: impl Future<Output = Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>>,
+    ) -> Result<(), MemberError> {
+        match self.while_heard(change).await {
+            Some(Ok(_)) => Ok(()),
+            Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => {
+                let leader = known_leader(to);
+                Err(NotLeader { leader }.into())
+            }
+            Some(Err(RaftError::APIError(e @ ClientWriteError::LogEntryDiscarded(_)))) => {
+                Err(MemberError::Unknown(e.to_string()))
+            }
+            Some(Err(RaftError::APIError(e))) => Err(MemberError::Refused(e.to_string())),
+            Some(Err(RaftError::Fatal(e))) => Err(MemberError::Fatal(e.to_string())),
+            None => Err(MemberError::Unknown(
+                "no quorum answered in time".to_owned(),
+            )),
         }
-        .into()),
-        Ok(Err(RaftError::APIError(e @ ClientWriteError::LogEntryDiscarded(_)))) => {
-            Err(MemberError::Unknown(e.to_string()))
-        }
-        Ok(Err(RaftError::APIError(e))) => Err(MemberError::Refused(e.to_string())),
-        Ok(Err(RaftError::Fatal(e))) => Err(MemberError::Fatal(e.to_string())),
-        Err(_) => Err(MemberError::Unknown(
-            "no quorum answered in time".to_owned(),
-        )),
     }
 }

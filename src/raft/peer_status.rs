@@ -1,4 +1,4 @@
-//! What this node knows of its peers: which are alive, which lag, and which must be refused.
+//! What this node knows of its peers: which are alive, which are slow, and which must be refused.
 //!
 //! Nodes ask each other for their status every second. Raft counts on what a node has promised: its votes, and the entries that it
 //! acknowledged. A store that was created again under the old id, or restored from an older copy, lacks some of that.
@@ -21,19 +21,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep};
 use tonic::{Status, metadata::MetadataMap};
 use tracing::{error, warn};
 
+use super::pace::{AnswerTimes, Pace, STALLED};
 use super::peers::{Peers, STORE_KEY};
 use super::state_machine::StateMachine;
 use super::store::StoreKey;
-use super::store::writer::DurableWrites;
+use super::store::syncs::DurableWrites;
 use super::types::Member;
 use super::version::Trial;
 use super::{ANSWER_TIMEOUT, Raft, wire};
-use quorate_core::{ClusterVersion, NodeId, StoreMark, Version, clean, millis};
+use quorate_core::{ClusterVersion, NodeId, Sabotage, StoreMark, Version, clean, millis};
 use quorate_proto::raft as pb;
 use quorate_stored::upgrade::FORMAT;
 
@@ -42,10 +42,6 @@ const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 /// The pause before a node that does not answer yet is asked again.
 const GREETING_PAUSE: Duration = Duration::from_millis(200);
-/// How many answers in a row must be too slow before this node warns. A busy minute is no reason.
-const SLOW_ANSWERS: u32 = 120;
-/// Without a leader it warns after every so many, because they may be the reason.
-const SLOW_ANSWERS_WITHOUT_LEADER: u32 = 5;
 
 /// Why a node is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +83,10 @@ pub(super) fn explain(id: NodeId, reason: RefusalReason) -> String {
 /// What this node knows of its peers, and of its own store.
 pub(super) struct PeerStatuses {
     node: NodeId,
+    /// That of the node file.
+    round_trip: Duration,
+    /// Those that were asked last.
+    voters: Mutex<BTreeSet<NodeId>>,
     own_writes: DurableWrites,
     state_machine: StateMachine,
     heard: Mutex<BTreeMap<NodeId, HeardStatus>>,
@@ -127,8 +127,11 @@ struct HeardStatus {
     hashes: BTreeMap<u64, String>,
     /// Why it refuses this node, if it does.
     refuses_us: Option<RefusalReason>,
-    /// How many answers in a row took longer than twice the configured round trip.
-    slow_answers: u32,
+    /// Whether it answered the last request.
+    answers: bool,
+    answer_times: AnswerTimes,
+    /// How long its disk takes for a sync.
+    sync: Duration,
     /// Its own `round_trip`.
     round_trip_ms: u64,
 }
@@ -142,7 +145,9 @@ impl HeardStatus {
             program: Program::default(),
             hashes: BTreeMap::new(),
             refuses_us: None,
-            slow_answers: 0,
+            answers: false,
+            answer_times: AnswerTimes::default(),
+            sync: Duration::ZERO,
             round_trip_ms: 0,
         }
     }
@@ -151,11 +156,14 @@ impl HeardStatus {
 impl PeerStatuses {
     pub(super) fn new(
         node: NodeId,
+        round_trip: Duration,
         own_writes: DurableWrites,
         state_machine: StateMachine,
     ) -> Self {
         Self {
             node,
+            round_trip,
+            voters: Mutex::default(),
             own_writes,
             state_machine,
             heard: Mutex::default(),
@@ -175,6 +183,44 @@ impl PeerStatuses {
             .map_or((Duration::ZERO, None), |last| {
                 (last.at.elapsed(), last.applied)
             })
+    }
+
+    /// How slow a node was when it last answered.
+    pub(super) fn pace(&self, id: NodeId) -> Pace {
+        let (measured, sync) = match self.heard().get(&id) {
+            _ if id == self.node => (Duration::ZERO, self.own_writes.sync_time()),
+            Some(last) if Sabotage::FixedRoundTrip.active() => (Duration::ZERO, last.sync),
+            Some(last) => (last.answer_times.round_trip(), last.sync),
+            None => Default::default(),
+        };
+        Pace {
+            round_trip: measured.max(self.round_trip),
+            sync,
+        }
+    }
+
+    pub(super) fn pace_of_quorum(&self) -> Pace {
+        let voters = self.voters().clone();
+        let peers = voters.iter().copied().filter(|id| self.answers(*id));
+        let answering: Vec<_> = peers.chain([self.node]).map(|id| self.pace(id)).collect();
+        Pace::of_quorum(voters.len(), &answering)
+    }
+
+    fn voters(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.voters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn answers(&self, peer: NodeId) -> bool {
+        self.heard().get(&peer).is_some_and(|last| last.answers)
+    }
+
+    /// For how long a node has waited for its disk, if that is so long that it cannot store.
+    pub(super) fn stall(&self, id: NodeId) -> Option<Duration> {
+        Some(self.pace(id).sync).filter(|sync| *sync > STALLED)
+    }
+
+    pub(super) fn least_round_trip(&self) -> Duration {
+        self.round_trip
     }
 
     /// A node's program.
@@ -255,7 +301,7 @@ impl PeerStatuses {
     }
 
     /// What a peer that asks for this node's status needs to know.
-    pub(super) fn answer(&self, caller: NodeId, round_trip: Duration) -> pb::GetStatusResponse {
+    pub(super) fn answer(&self, caller: NodeId) -> pb::GetStatusResponse {
         let applied = *self.state_machine.position().borrow();
         let hashes = self.state_machine.compared_hashes();
         pb::GetStatusResponse {
@@ -269,7 +315,8 @@ impl PeerStatuses {
                 .collect(),
             known_version: Version::known().0,
             tried_for_ms: millis(self.trial.lasted()),
-            round_trip_ms: millis(round_trip),
+            round_trip_ms: millis(self.round_trip),
+            sync_ms: millis(self.own_writes.sync_time()),
             format: FORMAT,
         }
     }
@@ -408,7 +455,7 @@ impl Peers {
 
 impl Raft {
     /// Asks a peer for its status. Returns whether it answered.
-    async fn ask_status(&self, id: NodeId, member: &Member, deadline: Duration) -> bool {
+    pub(super) async fn ask_status(&self, id: NodeId, member: &Member, deadline: Duration) -> bool {
         let (statuses, began) = (self.peers().statuses(), Instant::now());
         let known = statuses.known_mark(id);
         let call = async {
@@ -418,10 +465,8 @@ impl Raft {
                 .await
         };
         let Ok(answer) = call.await else {
-            statuses
-                .heard()
-                .entry(id)
-                .or_insert_with(HeardStatus::nothing);
+            let mut heard = statuses.heard();
+            heard.entry(id).or_insert_with(HeardStatus::nothing).answers = false;
             return false;
         };
         let refusal = statuses
@@ -452,49 +497,57 @@ impl Raft {
         } else {
             lacks
         };
-        let (at, applied, round_trip_ms) = (Instant::now(), answer.applied, answer.round_trip_ms);
-        let slow_answers = self.check_timing(id, began.elapsed(), round_trip_ms);
-        let heard = HeardStatus {
-            at,
-            applied,
-            store,
-            program,
-            hashes,
-            refuses_us,
-            slow_answers,
-            round_trip_ms,
-        };
-        statuses.heard().insert(id, heard);
-        true
-    }
-
-    /// Warns if `round_trip` is too short for a peer, or differs from the peer's. Returns how many of its answers in a row were slow.
-    fn check_timing(&self, id: NodeId, took: Duration, peer_ms: u64) -> u32 {
-        let (took, own_ms) = (millis(took), millis(self.0.round_trip));
-        let last = self
-            .peers()
-            .statuses()
-            .heard()
-            .get(&id)
-            .map(|last| (last.slow_answers, last.round_trip_ms));
-        let (slow_before, peer_ms_before) = last.unwrap_or_default();
-        if ![0, own_ms, peer_ms_before].contains(&peer_ms) {
+        let mut heard = statuses.heard();
+        let before = heard.remove(&id).unwrap_or_else(HeardStatus::nothing);
+        let (own_ms, peer_ms) = (millis(self.0.round_trip), answer.round_trip_ms);
+        if ![0, own_ms, before.round_trip_ms].contains(&peer_ms) {
             warn!(
                 "`round_trip` of [timing] is {own_ms} ms here and {peer_ms} ms on node {id}: set the same on all nodes"
             );
         }
-        if took <= own_ms * 2 {
-            return 0;
-        }
-        let slow = slow_before.saturating_add(1);
-        if slow == SLOW_ANSWERS
-            || slow.is_multiple_of(SLOW_ANSWERS_WITHOUT_LEADER) && self.live_leader().is_none()
-        {
-            warn!(
-                "node {id} needs {took} ms to answer, and elections may fail: set `round_trip` of [timing] to that on all nodes"
-            );
-        }
-        slow
+        let mut answer_times = before.answer_times;
+        answer_times.add(began.elapsed());
+        let now = HeardStatus {
+            at: Instant::now(),
+            applied: answer.applied,
+            store,
+            program,
+            hashes,
+            refuses_us,
+            answers: true,
+            answer_times,
+            sync: Duration::from_millis(answer.sync_ms),
+            round_trip_ms: peer_ms,
+        };
+        heard.insert(id, now);
+        true
+    }
+
+    pub fn leader_has_this_release(&self) -> bool {
+        let leader = self
+            .leadership()
+            .borrow()
+            .leader
+            .as_ref()
+            .map(|(id, _)| *id);
+        leader.is_some_and(|id| self.peers().statuses().program(id).release == RELEASE)
+    }
+
+    /// Whether the voters that cannot store leave a majority. If not, a leader may be heard, and commits nothing.
+    pub fn has_storing_majority(&self) -> bool {
+        let statuses = self.peers().statuses();
+        let voters = statuses.voters().clone();
+        let stalled = voters.iter().filter(|id| !self.can_store(**id)).count();
+        // A dead voter alone shows in other ways, and sooner.
+        let storing = voters
+            .iter()
+            .filter(|id| self.can_store(**id) && (**id == self.id() || statuses.answers(**id)));
+        stalled == 0 || storing.count() * 2 > voters.len()
+    }
+
+    /// Whether a node's disk completes its syncs, as far as this node knows.
+    pub fn can_store(&self, id: NodeId) -> bool {
+        self.peers().statuses().stall(id).is_none()
     }
 
     /// The newest mark that this node knows of a node's store.
@@ -512,13 +565,8 @@ impl Raft {
 
     /// Asks all other members for their status. Returns which of them answered before the deadline.
     pub async fn ask_peers(&self, deadline: Duration) -> BTreeMap<NodeId, bool> {
-        let membership = self
-            .0
-            .openraft
-            .metrics()
-            .borrow_watched()
-            .membership_config
-            .clone();
+        let membership = self.membership();
+        *self.peers().statuses().voters() = membership.voter_ids().collect();
         let peers = membership.nodes().filter(|(id, _)| **id != self.id());
         let asked =
             peers.map(async |(id, member)| (*id, self.ask_status(*id, member, deadline).await));

@@ -5,6 +5,7 @@
 //! that node.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -16,10 +17,11 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
+use super::pace::LONGEST_WAIT;
 use super::proof::Acknowledgements;
 use super::{
-    ANSWER_TIMEOUT, guard::HeardLeader, peer_status::PeerStatuses, store::StoreKey, types::Member,
-    wire,
+    ANSWER_TIMEOUT, election::Hearing, lease, peer_status::PeerStatuses, store::StoreKey,
+    types::Member, wire,
 };
 use quorate_base::runtime;
 use quorate_base::tls::{PeerTls, node_name};
@@ -33,6 +35,8 @@ pub(crate) const MAX_MESSAGE: usize = 4 * 1024 * 1024;
 pub(super) const STORE_KEY: &str = "quorate-store-bin";
 /// How often an idle connection is checked.
 const KEEPALIVE: Duration = Duration::from_secs(5);
+/// The least time that a peer gets for an answer. It may have become slow a moment ago.
+const LEAST_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The leader's answer to a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +73,7 @@ struct Inner {
     tls: watch::Receiver<PeerTls>,
     routes: BTreeMap<NodeId, String>,
     connections: Mutex<BTreeMap<NodeId, Connection>>,
-    heard_leader: HeardLeader,
+    hearing: Hearing,
     acknowledgements: Acknowledgements,
     statuses: PeerStatuses,
 }
@@ -93,7 +97,7 @@ impl Peers {
             tls,
             routes,
             connections: Mutex::default(),
-            heard_leader: HeardLeader::default(),
+            hearing: Hearing::default(),
             acknowledgements: Acknowledgements::default(),
             statuses,
         }))
@@ -103,29 +107,29 @@ impl Peers {
         &self.0.acknowledgements
     }
 
-    pub(super) fn heard_leader(&self) -> &HeardLeader {
-        &self.0.heard_leader
+    pub(super) fn hearing(&self) -> &Hearing {
+        &self.0.hearing
     }
 
     pub(super) fn statuses(&self) -> &PeerStatuses {
         &self.0.statuses
     }
 
-    /// Sends a report to the leader.
+    /// Sends a report to the leader, which answers when it is committed.
     pub async fn report(
         &self,
         to: NodeId,
         member: &Member,
         report: &Report,
-        deadline: Duration,
     ) -> Result<ReportAnswer, Status> {
         let mut client = self.client(to, member)?;
         let request = pb::ReportRequest {
             report: wire::to_cbor(report).into(),
         };
-        let answer = self
-            .answer(to, deadline, client.report(Request::new(request)))
-            .await?;
+        let patience =
+            || LONGEST_WAIT.min(ANSWER_TIMEOUT + self.statuses().pace_of_quorum().step());
+        let call = client.report(Request::new(request));
+        let answer = self.answer_within(to, patience, call).await?;
         Ok(ReportAnswer {
             needs_full: answer.needs_full,
             last_seq: answer.last_seq,
@@ -254,6 +258,7 @@ impl Peers {
             .keep_alive_while_idle(true);
         Ok(runtime::channel(&endpoint))
     }
+
     /// Waits for a node's answer to a call. Fails with `DEADLINE_EXCEEDED` after `deadline`.
     pub(crate) async fn answer<T>(
         &self,
@@ -261,9 +266,43 @@ impl Peers {
         deadline: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,
     ) -> Result<T, Status> {
-        match tokio::time::timeout(deadline, call).await {
-            Ok(answer) => answer.map(tonic::Response::into_inner),
-            Err(_) => Err(self.no_answer(from, deadline)),
+        self.answer_within(from, || deadline, call).await
+    }
+
+    /// The same for a call that may need the node's disk.
+    pub(super) async fn patient_answer<T>(
+        &self,
+        from: NodeId,
+        call: impl Future<Output = Result<tonic::Response<T>, Status>>,
+    ) -> Result<T, Status> {
+        self.answer_within(from, || self.patience(from), call).await
+    }
+
+    /// How long an answer may take that needs the node's disk. It grows while that disk is busy with one sync.
+    pub(super) fn patience(&self, with: NodeId) -> Duration {
+        self.statuses().pace(with).step().max(LEAST_PATIENCE)
+    }
+
+    /// How long the answer to a heartbeat may take.
+    pub(super) fn patience_for_heartbeat(&self, with: NodeId) -> Duration {
+        lease(self.statuses().pace(with).round_trip).max(LEAST_PATIENCE)
+    }
+
+    /// `patience` is asked again whenever it has run out.
+    pub(super) async fn answer_within<T>(
+        &self,
+        from: NodeId,
+        patience: impl Fn() -> Duration,
+        call: impl Future<Output = Result<tonic::Response<T>, Status>>,
+    ) -> Result<T, Status> {
+        let (mut call, began) = (pin!(call), Instant::now());
+        loop {
+            let limit = patience();
+            match tokio::time::timeout_at(began + limit, &mut call).await {
+                Ok(answer) => return answer.map(tonic::Response::into_inner),
+                Err(_) if patience() > limit => {}
+                Err(_) => return Err(self.no_answer(from, limit)),
+            }
         }
     }
 

@@ -1,18 +1,18 @@
 //! Proof of leadership (ReadIndex): a quorum has answered requests that this node sent after the question.
 //!
-//! openraft 0.10.0-alpha.37 counts one answer for all open requests that end at the same entry, also for those that were sent later.
-//! With a delayed answer, a replaced leader could confirm itself. So `network` pairs each answer with its own request, and only
-//! these pairs count here.
+//! openraft's own record of answers serves only to keep its leader going (see `network`). So each answer is paired with its request
+//! here, and only these pairs count.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::Duration;
 
 use openraft::LinearizerOption;
-use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::pace::LONGEST_WAIT;
 use super::types::position;
 use super::{ANSWER_TIMEOUT, NotLeader, OUTCOME_TIMEOUT, Raft, known_leader, lease};
 use quorate_core::NodeId;
@@ -29,18 +29,48 @@ pub struct LeadershipProof {
     pub lease_until: Instant,
 }
 
-/// For each peer: the term and the sending time of the last request in which it accepted this node as its leader.
+/// A peer has accepted this node as its leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Acknowledgement {
+    term: u64,
+    /// When the request was sent.
+    sent: Instant,
+    /// The peer elects no other leader before this time.
+    promised_until: Instant,
+}
+
+/// The last acknowledgement of each peer.
 #[derive(Default)]
-pub(super) struct Acknowledgements(watch::Sender<BTreeMap<NodeId, (u64, Instant)>>);
+pub(super) struct Acknowledgements(watch::Sender<BTreeMap<NodeId, Acknowledgement>>);
 
 impl Acknowledgements {
-    pub(super) fn record(&self, peer: NodeId, term: u64, sent: Instant) {
+    pub(super) fn record(&self, peer: NodeId, term: u64, sent: Instant, promise: Duration) {
+        let new = Acknowledgement {
+            term,
+            sent,
+            promised_until: end_of_promise(sent, promise),
+        };
         self.0.send_modify(|peers| {
             // Heartbeats and entries overtake each other.
-            let last = peers.entry(peer).or_insert((term, sent));
-            *last = (term, sent).max(*last);
+            let last = peers.entry(peer).or_insert(new);
+            let promised = (term, new.promised_until).max((last.term, last.promised_until));
+            *last = new.max(*last);
+            last.promised_until = promised.1;
         });
     }
+
+    /// Waits until the peer has promised the leader of `term` this much time.
+    pub(super) async fn promised(&self, peer: NodeId, term: u64, until: Instant) {
+        let is_enough = |last: &Acknowledgement| last.term == term && last.promised_until >= until;
+        let mut peers = self.0.subscribe();
+        // The sender lives as long as `self`.
+        let _ = (peers.wait_for(|peers| peers.get(&peer).is_some_and(is_enough))).await;
+    }
+}
+
+/// A tenth less, because clocks may run at different speeds.
+fn end_of_promise(sent: Instant, promise: Duration) -> Instant {
+    sent + promise * 9 / 10
 }
 
 impl Raft {
@@ -60,12 +90,9 @@ impl Raft {
             Ok(Err(_)) | Err(_) => return Err(NotLeader { leader: None }),
         };
         let mut answers = self.peers().acknowledgements().0.subscribe();
-        let asked = loop {
-            if let Some(asked) = self
-                .quorum_asked_at(at.term, &answers.borrow_and_update())
-                .filter(|at| *at >= began)
-            {
-                break asked;
+        let lease_until = loop {
+            if let Some(until) = self.lease_since(began, at.term, &answers.borrow_and_update()) {
+                break until;
             }
             let answer = tokio::time::timeout_at(began + ANSWER_TIMEOUT, answers.changed()).await;
             answer
@@ -73,37 +100,47 @@ impl Raft {
                 .and_then(Result::ok)
                 .ok_or(NotLeader { leader: None })?;
         };
-        self.wait_applied(at.index, OUTCOME_TIMEOUT)
-            .await
-            .map_err(|_| NotLeader { leader: None })?;
-        // A tenth less, because clocks may run at different speeds.
-        let lease = lease(self.0.round_trip);
+        // A new leader's first entry may still wait for the disks.
+        let applied = self.while_heard(self.wait_applied(at.index, LONGEST_WAIT));
+        (applied.await.and_then(Result::ok)).ok_or(NotLeader { leader: None })?;
         Ok(LeadershipProof {
             term: at.term,
             index: at.index,
-            lease_until: asked + lease * 9 / 10,
+            lease_until,
         })
     }
 
-    /// The latest time since which a quorum has accepted a request of this term.
-    fn quorum_asked_at(
+    /// Waits for work that needs the disks of a quorum. Gives up after [`OUTCOME_TIMEOUT`], unless that quorum is only slow.
+    pub(super) async fn while_heard<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let (mut work, began) = (pin!(work), Instant::now());
+        loop {
+            if let Ok(done) = timeout(OUTCOME_TIMEOUT, &mut work).await {
+                return Some(done);
+            }
+            if self.live_leader().is_none() || began.elapsed() >= LONGEST_WAIT {
+                return None;
+            }
+        }
+    }
+
+    /// Until when a quorum has promised to elect no other, if it has accepted a request of this term that was sent after `began`.
+    fn lease_since(
         &self,
+        began: Instant,
         term: u64,
-        answers: &BTreeMap<NodeId, (u64, Instant)>,
+        answers: &BTreeMap<NodeId, Acknowledgement>,
     ) -> Option<Instant> {
-        let of_term = answers
+        let fresh = answers
             .iter()
-            .filter(|(_, (answered, _))| *answered == term);
-        let mut asked: BTreeMap<_, _> = of_term.map(|(peer, (_, sent))| (*peer, *sent)).collect();
-        asked.insert(self.id(), Instant::now());
-        let membership = self
-            .0
-            .openraft
-            .metrics()
-            .borrow_watched()
-            .membership_config
-            .clone();
-        quorum_time(membership.get_joint_config(), &asked)
+            .filter(|(_, last)| last.term == term && last.sent >= began);
+        let mut promises: BTreeMap<_, _> = fresh
+            .map(|(peer, last)| (*peer, last.promised_until))
+            .collect();
+        // This node stops its work before it votes for another.
+        let own = end_of_promise(Instant::now(), lease(self.0.round_trip));
+        let own = promises.values().copied().fold(own, Instant::max);
+        promises.insert(self.id(), own);
+        quorum_time(self.membership().get_joint_config(), &promises)
     }
 }
 

@@ -9,18 +9,20 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use futures::future::BoxFuture;
-use openraft::raft::{AppendEntriesRequest, VoteResponse};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, TransferLeaderError, VoteResponse};
 use prost::Message;
+use tokio::{sync::oneshot, time::Instant};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::install::Installer;
+use super::guard::contradict;
 use super::peers::{MAX_MESSAGE, ReportAnswer};
-use super::types::{TypeConfig, Vote};
+use super::types::{LogId, TypeConfig, Vote};
 use super::wire::{self, WireError};
-use super::{Raft, snapshot, state_machine};
+use super::{Raft, lease, snapshot, state_machine};
 use quorate_base::runtime::aside_now;
 use quorate_base::tls::{Identity, caller_identity};
-use quorate_core::{NodeId, Position, Report};
+use quorate_core::{NodeId, Position, Report, millis};
 use quorate_proto::raft as pb;
 use quorate_proto::raft::peer_service_server::{PeerService, PeerServiceServer};
 use quorate_proto::{Messages, Reply};
@@ -70,18 +72,13 @@ pub trait PeerHandler: Send + Sync + 'static {
 pub(crate) struct PeerServer {
     raft: Raft,
     handler: Arc<dyn PeerHandler>,
-    installer: Installer,
 }
 
 impl PeerServer {
     pub(crate) fn service(raft: Raft, handler: Arc<dyn PeerHandler>) -> PeerServiceServer<Self> {
-        PeerServiceServer::new(Self {
-            raft,
-            handler,
-            installer: Installer::default(),
-        })
-        .max_decoding_message_size(MAX_MESSAGE)
-        .max_encoding_message_size(MAX_MESSAGE)
+        PeerServiceServer::new(Self { raft, handler })
+            .max_decoding_message_size(MAX_MESSAGE)
+            .max_encoding_message_size(MAX_MESSAGE)
     }
 
     /// The calling node, which proved to have its certificate and its store. Its vote and membership are checked later.
@@ -112,6 +109,14 @@ impl PeerServer {
         }
     }
 
+    /// The answer to a candidate while this node hears its leader.
+    fn refusal(&self) -> VoteResponse<TypeConfig> {
+        let openraft = self.raft.openraft();
+        let vote = openraft.server_metrics().borrow_watched().vote;
+        let last_log = openraft.data_metrics().borrow_watched().last_log;
+        VoteResponse::new(vote, last_log, false)
+    }
+
     /// The calling node, which must be a member. Only for calls to the leader, whose membership is current.
     fn member<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let id = self.caller(request)?;
@@ -139,6 +144,42 @@ async fn decode_entries(
     aside_now(move || wire::append_request_from_proto(message)).await
 }
 
+/// The requests of one stream. openraft accepts only valid ones, so the first invalid one ends them.
+struct Appends {
+    raft: Raft,
+    caller: NodeId,
+    messages: Streaming<pb::AppendEntriesRequest>,
+    /// What the next request is promised.
+    promise: Duration,
+    committed: Option<LogId>,
+    refused: oneshot::Sender<Status>,
+}
+
+impl Appends {
+    async fn next(mut self) -> Option<(AppendEntriesRequest<TypeConfig>, Self)> {
+        match self.receive().await {
+            Ok(request) => Some((request?, self)),
+            Err(status) => {
+                let _ = self.refused.send(status);
+                None
+            }
+        }
+    }
+
+    async fn receive(&mut self) -> Result<Option<AppendEntriesRequest<TypeConfig>>, Status> {
+        let Some(message) = self.messages.message().await? else {
+            return Ok(None);
+        };
+        let request = decode_entries(message).await.map_err(invalid)?;
+        // A stream of entries may last for days, and each heartbeat has its own. So only the first request gets the measured time.
+        let promise = std::mem::replace(&mut self.promise, lease(self.raft.0.round_trip));
+        self.raft
+            .check_leader(self.caller, &request.vote, promise)?;
+        self.raft.check_entries(&request, &mut self.committed)?;
+        Ok(Some(request))
+    }
+}
+
 fn stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("this node's consensus stopped: {error}"))
 }
@@ -152,41 +193,25 @@ impl PeerService for PeerServer {
         request: Request<Streaming<pb::AppendEntriesRequest>>,
     ) -> Reply<Self::StreamAppendStream> {
         let caller = self.caller(&request)?;
-        let (raft, installer) = (self.raft.clone(), self.installer.clone());
-        let (refused, refusal) = tokio::sync::oneshot::channel();
-        // openraft accepts only valid requests. The first invalid one ends its input, and its error ends the answers.
-        let requests = futures::stream::unfold(
-            Some((request.into_inner(), refused)),
-            move |open: Option<(Streaming<_>, tokio::sync::oneshot::Sender<_>)>| {
-                let (raft, installer) = (raft.clone(), installer.clone());
-                async move {
-                    let (mut messages, refused) = open?;
-                    let decoded = match messages.message().await {
-                        Ok(Some(message)) => decode_entries(message).await.map_err(invalid),
-                        Ok(None) => return None,
-                        Err(status) => Err(status),
-                    };
-                    match decoded.and_then(|r| raft.check_leader(caller, &r.vote).map(|()| r)) {
-                        Ok(request) => {
-                            installer.admit(&request).await;
-                            Some((request, Some((messages, refused))))
-                        }
-                        Err(status) => {
-                            let _ = refused.send(status);
-                            None
-                        }
-                    }
-                }
-            },
-        );
-        let answers = self
-            .raft
-            .openraft()
-            .stream_append(requests)
-            .map(|answer| match answer {
-                Ok(result) => Ok(wire::append_result_to_proto(&result)),
-                Err(fatal) => Err(stopped(fatal)),
-            });
+        let promise = lease(self.raft.peers().statuses().pace(caller).round_trip);
+        let (refused, refusal) = oneshot::channel();
+        let appends = Appends {
+            raft: self.raft.clone(),
+            caller,
+            messages: request.into_inner(),
+            promise,
+            committed: None,
+            refused,
+        };
+        let requests = futures::stream::unfold(appends, Appends::next);
+        let mut promise = Some(promise);
+        let answers = self.raft.openraft().stream_append(requests);
+        let answers = answers.map(move |answer| {
+            Ok(pb::AppendEntriesResponse {
+                promise_ms: promise.take().map_or(0, millis),
+                ..wire::append_result_to_proto(&answer.map_err(stopped)?)
+            })
+        });
         let refusal = futures::stream::once(refusal).filter_map(|r| async move { r.ok().map(Err) });
         Ok(Response::new(Box::pin(answers.chain(refusal))))
     }
@@ -195,8 +220,15 @@ impl PeerService for PeerServer {
         let caller = self.caller(&request)?;
         let mut rpc = wire::vote_request_from_proto(request.into_inner()).map_err(invalid)?;
         self.raft.check_vote(caller, &rpc.vote)?;
+        if !self.raft.may_vote_for(caller).await {
+            return Ok(Response::new(self.vote_response(caller, &self.refusal())));
+        }
         // Only the successor that the leader named may get votes while that leader is alive.
-        rpc.leadership_transfer &= self.raft.is_successor(caller);
+        let hearing = self.raft.hearing();
+        rpc.leadership_transfer_from = self.raft.named_by(&hearing.last(), caller);
+        if rpc.vote.leader_id.term > self.raft.leadership().borrow().term {
+            hearing.hear_candidate(rpc.vote.leader_id.term);
+        }
         let answer = self.raft.openraft().vote(rpc).await.map_err(stopped)?;
         Ok(Response::new(self.vote_response(caller, &answer)))
     }
@@ -205,11 +237,13 @@ impl PeerService for PeerServer {
         let caller = self.caller(&request)?;
         let rpc = wire::vote_request_from_proto(request.into_inner()).map_err(invalid)?;
         self.raft.check_vote(caller, &rpc.vote)?;
-        self.raft.wait_for_lease_end().await;
+        if !self.raft.may_vote_for(caller).await {
+            return Ok(Response::new(self.vote_response(caller, &self.refusal())));
+        }
         let log_end = rpc.last_log_id;
         let answer = self.raft.openraft().pre_vote(rpc).await.map_err(stopped)?;
         if answer.last_log_id > log_end {
-            self.raft.stand_instead().await;
+            self.raft.hearing().outrank_candidate();
         }
         Ok(Response::new(self.vote_response(caller, &answer)))
     }
@@ -230,20 +264,15 @@ impl PeerService for PeerServer {
             .meta
             .last_log_id
             .ok_or_else(|| Status::invalid_argument("the snapshot contains no entry"))?;
-        // openraft does not check this, and would panic.
-        let committed = self.raft.committed();
         let contradicts_log =
-            Some(last) > committed && Some(last.index()) <= committed.map(|id| id.index());
+            (self.raft.committed()).is_some_and(|id| last > id && contradict(last, id));
         if last.committed_leader_id().term > vote.leader_id.term || contradicts_log {
             return Err(Status::failed_precondition(
                 "the snapshot does not match this log",
             ));
         }
-        let answer = self
-            .installer
-            .install(self.raft.openraft(), vote, snapshot)
-            .await
-            .map_err(stopped)?;
+        let installed = self.raft.openraft().install_full_snapshot(vote, snapshot);
+        let answer = installed.await.map_err(stopped)?.vote;
         Ok(Response::new(pb::SnapshotResponse {
             vote: Some(wire::vote_to_proto(&answer)),
         }))
@@ -263,17 +292,17 @@ impl PeerService for PeerServer {
                 "node {caller} does not lead, so it cannot hand over"
             )));
         }
-        self.raft
-            .peers()
-            .heard_leader()
-            .hands_over(rpc.from_leader().leader_id.term, *rpc.to_node_id());
-        let answer = self
-            .raft
-            .openraft()
-            .handle_transfer_leader(rpc)
-            .await
-            .map_err(stopped)?;
-        Ok(Response::new(wire::transfer_result_to_proto(&answer)))
+        // This node takes over only with a durable log, and openraft waits for that no longer than for a heartbeat.
+        let give_up_at = Instant::now() + self.raft.peers().patience(self.raft.id());
+        loop {
+            (self.raft.hearing()).hear_handover(*rpc.from_leader(), *rpc.to_node_id());
+            let answer = self.raft.openraft().handle_transfer_leader(rpc.clone());
+            let answer = answer.await.map_err(stopped)?;
+            let is_early = matches!(answer, Err(TransferLeaderError::LogNotFlushed { .. }));
+            if !is_early || Instant::now() >= give_up_at {
+                return Ok(Response::new(wire::transfer_result_to_proto(&answer)));
+            }
+        }
     }
 
     async fn get_status(
@@ -282,12 +311,7 @@ impl PeerService for PeerServer {
     ) -> Reply<pb::GetStatusResponse> {
         // A refused node may ask, so that it can say why it is refused.
         let caller = self.certified(&request)?;
-        Ok(Response::new(
-            self.raft
-                .peers()
-                .statuses()
-                .answer(caller, self.raft.0.round_trip),
-        ))
+        Ok(Response::new(self.raft.peers().statuses().answer(caller)))
     }
 
     async fn report(&self, request: Request<pb::ReportRequest>) -> Reply<pb::ReportResponse> {
@@ -428,3 +452,6 @@ async fn receive_snapshot(
 
 /// openraft's own handle.
 pub(crate) type OpenRaft = openraft::Raft<TypeConfig, state_machine::StateMachine>;
+
+#[cfg(all(test, feature = "testing"))]
+mod tests;

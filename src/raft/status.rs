@@ -22,6 +22,8 @@ pub struct MemberStatus {
     pub matched: Option<u64>,
     /// For how long it was not heard from; zero for this node itself.
     pub silent: Duration,
+    /// How long a sync of its disk takes, if that is so long that it cannot store.
+    pub stall: Option<Duration>,
     pub program: Program,
     /// Why it takes no part and must be replaced, and the command for that.
     pub refused: Option<String>,
@@ -71,6 +73,7 @@ impl Raft {
                     .and_then(|peers| *peers.get(id)?)
                     .map(|entry| entry.index()),
                 silent,
+                stall: statuses.stall(*id),
                 program: statuses.program(*id),
                 refused: statuses
                     .refusal(*id)

@@ -25,6 +25,7 @@ pub mod fuzz;
 pub(crate) mod meta;
 mod recent;
 pub(crate) mod snapshot_frame;
+pub(crate) mod syncs;
 #[cfg(test)]
 mod tests;
 pub(crate) mod writer;
@@ -49,7 +50,8 @@ use self::engine::Engine;
 use self::format::{Hash, NO_HASH, Unreadable};
 use self::meta::{Meta, MetaError, MetaFile};
 use self::recent::{Recent, RecentEntry};
-use self::writer::{Change, DurableWrites, Job, Writer};
+use self::syncs::DurableWrites;
+use self::writer::{Change, Job, Writer};
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use super::wire;
 use quorate_base::runtime::aside_now;
@@ -256,14 +258,17 @@ impl Batch {
 }
 
 /// Returns the entries only if the first is at `start`. A peer must never receive entries with a gap before them.
-///
-/// openraft does not purge entries that a stream to a peer may need. But a failed stream lives a little longer than that,
-/// and would continue after the purged entries. Without entries it waits until it is dropped.
 pub(super) fn without_gap(start: u64, entries: Vec<Entry>) -> Vec<Entry> {
     let has_gap = entries
         .first()
         .is_some_and(|first| first.log_id.index() != start);
     if has_gap { Vec::new() } else { entries }
+}
+
+/// Whether `vote` only adds that the `stored` one has won. That needs no sync of its own, for which all heartbeats would wait: the
+/// node cannot vote for another in this term either way, and the leader's first entry makes it durable.
+pub(super) fn is_won(stored: Option<Vote>, vote: &Vote) -> bool {
+    stored.is_some_and(|stored| stored.leader_id == vote.leader_id)
 }
 
 /// Checks all entries and their hashes, from the purged entry to the last that was reported durable. Removes all others.
@@ -393,7 +398,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        self.0.writer.change(Change::Vote(*vote)).await?;
+        let stored = self.tail().vote;
+        if is_won(stored, vote) {
+            self.0.writer.send(Job::Won(*vote))?;
+        } else {
+            self.0.writer.change(Change::Vote(*vote)).await?;
+        }
         self.tail().vote = Some(*vote);
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, ConflictHint, TransferLeaderError, TransferLeaderRequest,
     VoteRequest, VoteResponse,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -24,9 +24,12 @@ pub(crate) use quorate_stored::cbor::encode as to_cbor;
 use quorate_stored::upgrade::{NewerFormat, is_earlier_command};
 
 /// openraft's answer to one `AppendEntries` request of a stream.
-pub(crate) type AppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
+pub(crate) type AppendResult = Result<Option<LogId>, AppendError<TypeConfig>>;
 /// openraft's answer to a transfer of leadership.
 pub(crate) type TransferResult = Result<(), TransferLeaderError<TypeConfig>>;
+
+/// How many entries a conflict's hint may name.
+const HINT_LIMIT: usize = 16;
 
 /// Why a message is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -277,8 +280,8 @@ pub(crate) fn append_request_from_proto(
     Ok(request)
 }
 
-/// A leader commits only an entry of its own term. So the committed entry's term says which leader committed it.
-pub(crate) fn has_commit_of_later_term(request: &AppendEntriesRequest<TypeConfig>) -> bool {
+/// A leader of Quorate 0.3.0 may pair its vote of an earlier term with what it committed in a later one.
+fn has_commit_of_later_term(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     request
         .leader_commit
         .is_some_and(|commit| commit.committed_leader_id().term > request.vote.leader_id.term)
@@ -286,15 +289,23 @@ pub(crate) fn has_commit_of_later_term(request: &AppendEntriesRequest<TypeConfig
 
 pub(crate) fn append_result_to_proto(result: &AppendResult) -> pb::AppendEntriesResponse {
     use pb::append_entries_response::Result as R;
-    let result = match result {
+    let outcome = match result {
         Ok(last) => R::Matched(pb::Matched {
             last: last.map(log_id_to_proto),
         }),
-        Err(StreamAppendError::Conflict(id)) => R::Conflict(log_id_to_proto(*id)),
-        Err(StreamAppendError::HigherVote(vote)) => R::HigherVote(vote_to_proto(vote)),
+        Err(AppendError::Conflict { log_id, .. }) => R::Conflict(log_id_to_proto(*log_id)),
+        Err(AppendError::HigherVote(vote)) => R::HigherVote(vote_to_proto(vote)),
+    };
+    let hint = match result {
+        Err(AppendError::Conflict { hint, .. }) => hint.as_ref(),
+        _ => None,
     };
     pb::AppendEntriesResponse {
-        result: Some(result),
+        result: Some(outcome),
+        hint: hint.map(|hint| pb::ConflictHint {
+            entries: hint.log_ids.iter().copied().map(log_id_to_proto).collect(),
+        }),
+        promise_ms: 0,
     }
 }
 
@@ -304,28 +315,44 @@ pub(crate) fn append_result_from_proto(
     use pb::append_entries_response::Result as R;
     Ok(match response.result.ok_or(WireError::Missing("result"))? {
         R::Matched(m) => Ok(m.last.map(log_id_from_proto)),
-        R::Conflict(id) => Err(StreamAppendError::Conflict(log_id_from_proto(id))),
-        R::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from_proto(vote))),
+        R::Conflict(id) => Err(AppendError::Conflict {
+            log_id: log_id_from_proto(id),
+            hint: (response.hint.map(|hint| hint_from_proto(hint, id.index))).transpose()?,
+        }),
+        R::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_proto(vote))),
     })
+}
+
+/// A hint names a few entries of one log, in their order, and before the one that it `lacks`.
+fn hint_from_proto(
+    hint: pb::ConflictHint,
+    lacks: u64,
+) -> Result<ConflictHint<TypeConfig>, WireError> {
+    let ids: Vec<_> = hint.entries.into_iter().map(log_id_from_proto).collect();
+    let is_valid = ids.len() <= HINT_LIMIT
+        && ids.is_sorted_by(|one, next| one < next && one.index() < next.index())
+        && ids.last().is_none_or(|last| last.index() < lacks);
+    is_valid
+        .then(|| ConflictHint::new(ids))
+        .ok_or_else(|| invalid("hint", "these are no entries of one log"))
 }
 
 pub(crate) fn vote_request_to_proto(request: &VoteRequest<TypeConfig>) -> pb::VoteRequest {
     pb::VoteRequest {
         vote: Some(vote_to_proto(&request.vote)),
         last: request.last_log_id.map(log_id_to_proto),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// A candidate's word that the leader has named it is left out: only the leader's own word counts.
 pub(crate) fn vote_request_from_proto(
     request: pb::VoteRequest,
 ) -> Result<VoteRequest<TypeConfig>, WireError> {
-    let mut decoded = VoteRequest::new(
+    Ok(VoteRequest::new(
         required_vote(request.vote)?,
         request.last.map(log_id_from_proto),
-    );
-    decoded.leadership_transfer = request.leadership_transfer;
-    Ok(decoded)
+    ))
 }
 
 pub(crate) fn vote_response_to_proto(response: &VoteResponse<TypeConfig>) -> pb::VoteResponse {

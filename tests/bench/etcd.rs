@@ -136,6 +136,13 @@ impl Etcd {
         nodes::channel(self.members[member].clients, &self.tls)
     }
 
+    pub fn term(&self, member: usize) -> u64 {
+        until("etcd tells its term", Duration::from_secs(60), || {
+            block_on(call::<StatusResponse>(self.channel(member), STATUS, ()))
+        })
+        .raft_term
+    }
+
     pub fn leader(&self) -> usize {
         let leads = |member: &usize| {
             let status = block_on(call(self.channel(*member), STATUS, ()));
@@ -238,6 +245,8 @@ struct StatusResponse {
     header: Option<ResponseHeader>,
     #[prost(uint64, tag = "4")]
     leader: u64,
+    #[prost(uint64, tag = "6")]
+    raft_term: u64,
 }
 
 #[derive(Message)]

@@ -25,6 +25,7 @@ mod peers;
 mod probes;
 mod process;
 mod replay;
+mod slow;
 mod table;
 mod wear;
 mod year;
@@ -38,7 +39,7 @@ use table::Table;
 type Part = fn(&mut Table, u32);
 
 /// `tests/run.sh` reads this list.
-const PARTS: [(&str, Part); 12] = [
+const PARTS: [(&str, Part); 13] = [
     ("busy", busy::measure),
     ("outages", outages::measure),
     ("grey", grey::measure),
@@ -48,6 +49,7 @@ const PARTS: [(&str, Part); 12] = [
     ("growth", growth::measure),
     ("wear", wear::measure),
     ("leaders", leaders::measure),
+    ("slow", slow::measure),
     ("probes", probes::measure),
     ("year", year::measure),
     ("replay", replay::measure),

@@ -77,10 +77,10 @@ async fn distant_sites_write_to_a_slow_provider() {
     assert_eq!(watch.end(), [WEST, EAST]);
 }
 
-/// No node can win an election here, and only the logs can say why.
+/// The round trips take ten and twenty times as long as the files say.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "tier: changed"]
-async fn a_wrong_round_trip_is_logged() {
+async fn a_wrong_round_trip_prevents_no_commit() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
     };
@@ -96,14 +96,13 @@ async fn a_wrong_round_trip_is_logged() {
     ];
     let mut cluster = Cluster::prepare([short, short, shorter].map(place).into());
     cluster.form();
-    for text in [
-        "is 20 ms here and 10 ms on node 3",
-        "ms to answer, and elections may fail: set `round_trip`",
-    ] {
-        until(text, SOON, || {
-            cluster.node(1).log().contains(text).then_some(())
-        });
-    }
+    until("a commit", SOON, || {
+        (cluster.ctl(&["freeze", "--reason", "x"]).exit == 0).then_some(())
+    });
+    let text = "is 20 ms here and 10 ms on node 3";
+    until(text, SOON, || {
+        cluster.node(1).log().contains(text).then_some(())
+    });
     let log = cluster.node(1).log();
     assert_eq!(log.matches("set the same on all nodes").count(), 1, "{log}");
 }

@@ -50,6 +50,7 @@ mod replay;
 mod rollout;
 mod route53;
 mod several;
+mod slow;
 pub mod stage;
 mod steering;
 mod stolen_key;

@@ -35,6 +35,7 @@ pub mod recording;
 pub mod route53;
 pub mod seat;
 pub mod servers;
+pub mod slow;
 
 use std::time::Duration;
 

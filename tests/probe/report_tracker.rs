@@ -592,3 +592,31 @@ fn a_failing_endpoint_with_ever_other_dependencies_is_news_twice_a_minute() {
         [0, 1, 2, 3, 18, 33].map(|check| format!("503; failing: job-{check}"))
     );
 }
+
+#[test]
+fn a_report_builds_on_an_unanswered_one_and_the_end_of_a_spell_outlasts_its_loss() {
+    let mut node = Node::new(1);
+    let send = |node: &mut Node| {
+        let report = node.report();
+        let timing = node.tracker.timing(&report, 1, node.now);
+        node.tracker.build_on(report.seq);
+        let spells = timing.map(|timing| timing.spells).unwrap_or_default();
+        let ends: Vec<_> = spells.iter().map(|spell| spell.end.is_some()).collect();
+        (report.base, ends)
+    };
+    node.observe(0, "FFF");
+    assert_eq!(send(&mut node), (None, vec![false]));
+    node.observe(0, "PP");
+    assert_eq!(send(&mut node), (Some(1), vec![true]));
+    assert_eq!(send(&mut node), (Some(2), vec![]));
+
+    node.tracker.on_accepted(1);
+    node.tracker.on_unanswered();
+    assert_eq!(send(&mut node), (None, vec![true]));
+    node.tracker.on_refused(3, 1);
+    assert_eq!(send(&mut node).0, Some(4), "report 4 has replaced report 3");
+
+    node.tracker.on_accepted(4);
+    node.tracker.on_refused(5, 4);
+    assert_eq!(send(&mut node), (None, vec![]), "the state has the end");
+}

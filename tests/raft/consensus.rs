@@ -337,7 +337,7 @@ async fn nodes_report_and_read_through_the_leader() {
     };
     let answer = raft
         .peers()
-        .report(leader, &member, &report(other), LIMIT)
+        .report(leader, &member, &report(other))
         .await
         .unwrap();
     assert_eq!((answer.needs_full, answer.last_seq), (false, 9));
@@ -347,7 +347,7 @@ async fn nodes_report_and_read_through_the_leader() {
     );
     let forged = raft
         .peers()
-        .report(leader, &member, &report(leader), LIMIT)
+        .report(leader, &member, &report(leader))
         .await
         .unwrap_err();
     assert_eq!(forged.code(), tonic::Code::PermissionDenied);

@@ -15,6 +15,7 @@ use tokio::runtime::{Handle, Id};
 
 use super::clock::{self, HOUR, START};
 use super::node::{self, cluster_id, ip};
+use super::random::Random;
 use super::script::{Fault, Seat};
 use super::world::faults::Faults;
 use super::world::{Machine, SharedWorld};
@@ -45,8 +46,8 @@ struct Link {
     /// From the lower id to the higher, and back.
     drops: [bool; 2],
     is_paused: bool,
-    is_lossy: bool,
     is_slow: bool,
+    delay: u64,
 }
 
 pub struct Cluster {
@@ -56,6 +57,9 @@ pub struct Cluster {
     world: SharedWorld,
     hosts: BTreeMap<u64, Host>,
     links: BTreeMap<(u64, u64), Link>,
+    /// The links that wait for a lost packet, and until when. turmoil's own losses are never sent again.
+    stalls: BTreeMap<(u64, u64), u64>,
+    random: Random,
     certificates: TempDir,
 }
 
@@ -94,6 +98,8 @@ impl Cluster {
             world: world.clone(),
             hosts: BTreeMap::new(),
             links: BTreeMap::new(),
+            stalls: BTreeMap::new(),
+            random: Random::new(seed),
             certificates,
         }
     }
@@ -220,10 +226,27 @@ impl Cluster {
         let now = clock::now() + self.tick;
         clock::set(Duration::from_millis(now));
         let have_faults_changed = self.world.lock().advance(now);
-        if have_faults_changed {
+        if self.lose_packets(now) || have_faults_changed {
             self.follow_faults();
         }
         self.sim.step().map(drop)
+    }
+
+    /// Returns whether a link has stalled, or goes on again.
+    fn lose_packets(&mut self, now: u64) -> bool {
+        let before = self.stalls.clone();
+        self.stalls.retain(|_, until| *until > now);
+        if self.world.lock().faults.has(&Fault::PacketLoss) {
+            for link in self.links.keys() {
+                if self.random.one_in(1_000 / self.tick) {
+                    // The second attempt may be lost too, and TCP then waits twice as long.
+                    let attempts = if self.random.one_in(20) { 3 } else { 1 };
+                    let until = now + attempts * self.random.between(200, 500);
+                    self.stalls.entry(*link).or_insert(until);
+                }
+            }
+        }
+        self.stalls != before
     }
 
     fn follow_faults(&mut self) {
@@ -236,9 +259,16 @@ impl Cluster {
                 let link = Link {
                     drops: [(machine, other), (other, machine)]
                         .map(|(from, to)| faults.any(|fault| fault.drops(from.seat, to.seat))),
-                    is_paused: faults.pauses(machine.seat, other.seat),
-                    is_lossy: faults.has(&Fault::PacketLoss),
+                    is_paused: faults.pauses(machine.seat, other.seat)
+                        || self.stalls.contains_key(&(*id, *peer)),
                     is_slow: faults.has(&Fault::Latency),
+                    delay: faults
+                        .active()
+                        .iter()
+                        .fold(0, |longest, fault| match fault {
+                            Fault::Delay(one_way) => longest.max(one_way.0),
+                            _ => longest,
+                        }),
                 };
                 if self.links.insert((*id, *peer), link).unwrap_or_default() != link {
                     self.set_link(ip(*id), ip(*peer), link);
@@ -255,13 +285,11 @@ impl Cluster {
     }
 
     fn set_link(&mut self, one: IpAddr, other: IpAddr, link: Link) {
+        let longest = link.delay + if link.is_slow { 400 } else { 40 };
         self.sim
-            .set_link_fail_rate(one, other, if link.is_lossy { 0.01 } else { 0.0 });
-        self.sim.set_link_max_message_latency(
-            one,
-            other,
-            Duration::from_millis(if link.is_slow { 400 } else { 40 }),
-        );
+            .set_link_latency(one, other, Duration::from_millis(link.delay.max(1)));
+        self.sim
+            .set_link_max_message_latency(one, other, Duration::from_millis(longest));
         // Both calls end a partition too.
         if link.is_paused {
             self.sim.hold(one, other)
@@ -270,8 +298,6 @@ impl Cluster {
         }
         for ((from, to), drops) in [(one, other), (other, one)].into_iter().zip(link.drops) {
             if drops {
-                // A link that fails at random also heals at random.
-                self.sim.set_link_fail_rate(one, other, 0.0);
                 self.sim.partition_oneway(from, to);
             }
         }
@@ -292,18 +318,19 @@ impl Cluster {
 
 impl Host {
     fn follow_faults(&self, seat: Seat, faults: &Faults) {
-        self.disk.set_sync(Duration::from_millis(USUAL_SYNC));
+        let mut slowest = USUAL_SYNC;
         self.shift.set(0);
         for fault in faults.active() {
             match *fault {
-                Fault::SlowDisk(own, sync) if own == seat => {
-                    self.disk.set_sync(Duration::from_millis(sync.0))
-                }
+                Fault::SlowDisks(sync) => slowest = slowest.max(sync.0),
+                Fault::SlowDisk(own, sync) if own == seat => slowest = slowest.max(sync.0),
+                Fault::DiskHangs(own) if own == seat => slowest = u64::MAX,
                 Fault::WrongClock(own, hours) if own == seat => {
                     self.shift.set(hours * HOUR.cast_signed())
                 }
                 _ => {}
             }
         }
+        self.disk.set_sync(Duration::from_millis(slowest));
     }
 }

@@ -3,8 +3,9 @@
 //! This file is the module `quorate::raft::simulated` of the library, with the feature `testing` only.
 //!
 //! A [`Disk`] keeps a log and a snapshot in memory. It knows which of its content was synced, and loses the rest in a power
-//! loss. A node uses it if it starts with the path that was given to [`Disk::create`]; all others use the real store. The
-//! real store has threads, so it cannot run in a simulation. Its own tests cover power cuts, `kill -9` and damage.
+//! loss. A node uses it if it starts with the path that was given to [`Disk::create`]; all others use the real store. A
+//! disk syncs as often as the real store, and in the same order. That
+//! has threads, so it cannot run in a simulation. Its own tests cover power cuts, `kill -9` and damage.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -21,13 +22,18 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{AsyncRuntime, LogState, OptionalSend, RaftLogReader};
 use openraft_rng::{SeedableRng, rngs::StdRng};
 use openraft_rt_tokio::TokioRuntime;
+use tokio::time::{Instant, sleep};
 
 use super::state_machine::StateMachine;
-use super::store::writer::DurableWrites;
+use super::store::syncs::DurableWrites;
+use super::store::writer::COMMITTED_DELAY;
 use super::store::{self, StoreKey};
 use super::types::{Entry, LogId, TypeConfig, Vote, position};
 use super::{Backup, Restoration};
 use quorate_core::{ClusterId, NodeId, Position};
+
+/// How often a sync looks whether the disk has become faster.
+const SYNC_STEP: Duration = Duration::from_millis(200);
 
 thread_local! {
     static DISKS: RefCell<BTreeMap<PathBuf, Disk>> = const { RefCell::new(BTreeMap::new()) };
@@ -150,7 +156,25 @@ impl Disk {
     }
 
     pub(super) fn log(&self) -> SimulatedLog {
-        SimulatedLog(self.clone())
+        SimulatedLog(self.clone(), Arc::default())
+    }
+
+    /// Waits for the end of a sync that began at this time.
+    async fn sync_since(&self, began: Instant) {
+        loop {
+            let left = self.lock().sync_duration.saturating_sub(began.elapsed());
+            if left.is_zero() {
+                return;
+            }
+            sleep(left.min(SYNC_STEP)).await;
+        }
+    }
+
+    /// A sync of the log's writer, which the node times.
+    async fn timed_sync(&self) {
+        let sync = self.writes().begin();
+        self.sync_since(Instant::now()).await;
+        sync.finish();
     }
 
     pub(super) fn writes(&self) -> DurableWrites {
@@ -220,8 +244,9 @@ impl SimulatedSnapshot {
 
     /// Replaces the snapshot, synced when it returns. An older one never replaces a newer one.
     pub(super) async fn write(&self, bytes: Bytes) -> io::Result<()> {
-        let duration = self.0.lock().sync_duration;
-        tokio::time::sleep(duration).await;
+        // The file, and then its directory.
+        self.0.sync_since(Instant::now()).await;
+        self.0.sync_since(Instant::now()).await;
         let mut disk = self.0.lock();
         let last = |bytes: &Bytes| {
             super::snapshot::decode(bytes.clone())
@@ -242,23 +267,59 @@ impl SimulatedSnapshot {
 
 /// The log behind openraft's storage traits.
 #[derive(Clone)]
-pub(super) struct SimulatedLog(Disk);
+pub(super) struct SimulatedLog(Disk, Arc<tokio::sync::Mutex<Writer>>);
+
+/// Locked for each batch.
+#[derive(Default)]
+struct Writer {
+    /// When the last write of the vote file's second copy began.
+    second_copy: Option<Instant>,
+}
 
 impl SimulatedLog {
-    /// Syncs everything that was written so far.
+    /// Syncs everything that was written so far, as `store::writer` does.
     async fn sync(&self) {
-        let (duration, written) = {
+        let wanted = self.0.lock().changes;
+        self.sync_up_to(wanted).await;
+    }
+
+    async fn sync_up_to(&self, wanted: usize) {
+        let mut writer = self.1.lock().await;
+        let (batch, has_entries) = {
             let disk = self.0.lock();
-            (disk.sync_duration, disk.changes)
+            if disk.changes - disk.unsynced.len() >= wanted {
+                return;
+            }
+            let is_entry = |change: &Change| matches!(change, Change::Append(_));
+            (disk.unsynced.len(), disk.unsynced.iter().any(is_entry))
         };
-        tokio::time::sleep(duration).await;
+        if has_entries {
+            self.0.timed_sync().await;
+        }
+        if let Some(began) = writer.second_copy {
+            let _busy = self.0.writes().begin();
+            self.0.sync_since(began).await;
+        }
+        self.0.timed_sync().await;
+        writer.second_copy = Some(Instant::now());
+
         let disk = &mut *self.0.lock();
-        // A later sync may have ended before.
-        let missing = written.saturating_sub(disk.changes - disk.unsynced.len());
-        for change in disk.unsynced.drain(..missing) {
+        for change in disk.unsynced.drain(..batch) {
             disk.synced.apply(change);
         }
         disk.writes.set((disk.changes - disk.unsynced.len()) as u64);
+    }
+
+    /// Syncs what was written so far after this time, unless another write has done that by then.
+    fn sync_after(&self, delay: Duration, then: impl FnOnce() + Send + 'static) {
+        let (log, wanted) = (self.clone(), self.0.lock().changes);
+        tokio::spawn(async move {
+            if !delay.is_zero() {
+                sleep(delay).await;
+            }
+            log.sync_up_to(wanted).await;
+            then();
+        });
     }
 }
 
@@ -310,14 +371,19 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        let stored = self.0.lock().now.vote;
         self.0.lock().write(Change::Vote(*vote));
-        self.sync().await;
+        if store::is_won(stored, vote) {
+            self.sync_after(COMMITTED_DELAY, || {});
+        } else {
+            self.sync().await;
+        }
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        // Not synced, as in the real store, so a power loss may bring back an older one.
         self.0.lock().write(Change::Committed(committed));
+        self.sync_after(COMMITTED_DELAY, || {});
         Ok(())
     }
 
@@ -340,11 +406,7 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
                 disk.write(Change::Append(entry));
             }
         }
-        let log = self.clone();
-        tokio::spawn(async move {
-            log.sync().await;
-            callback.io_completed(Ok(()));
-        });
+        self.sync_after(Duration::ZERO, || callback.io_completed(Ok(())));
         Ok(())
     }
 
@@ -357,21 +419,22 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        {
+        let is_in_log = {
             let mut disk = self.0.lock();
             if disk.now.purged >= Some(log_id) {
                 return Ok(());
             }
-            if disk
-                .now
-                .last()
-                .is_none_or(|last| last.index() < log_id.index())
-            {
-                disk.installed += 1;
-            }
+            let last = disk.now.last();
+            let is_in_log = last.is_some_and(|last| last.index() >= log_id.index());
+            disk.installed += u64::from(!is_in_log);
             disk.write(Change::Purge(log_id));
+            is_in_log
+        };
+        if is_in_log {
+            self.sync_after(Duration::ZERO, || {});
+        } else {
+            self.sync().await;
         }
-        self.sync().await;
         Ok(())
     }
 }

@@ -24,7 +24,7 @@ pub struct Report {
 
 /// The invariants, and what else is judged.
 pub fn subjects() -> impl Iterator<Item = String> {
-    (1..=26).map(|number| number.to_string()).chain(
+    (1..=28).map(|number| number.to_string()).chain(
         [
             "agreement",
             "incidents",

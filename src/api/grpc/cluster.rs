@@ -97,6 +97,12 @@ pub trait Cluster: Send + Sync + 'static {
     /// leader's read index is applied (`ReadIndex`). A retired node always fails.
     fn catch_up(&self, consistency: Consistency) -> BoxFuture<'_, Result<(), ClusterError>>;
 
+    /// The same for a caller that reads only where traffic and writes go. A quorum that cannot store knows no health any more, but it
+    /// still proves that nothing has switched. So leases go on.
+    fn catch_up_with_decisions(&self) -> BoxFuture<'_, Result<(), ClusterError>> {
+        self.catch_up(Consistency::Linearizable)
+    }
+
     /// Whether this node can speak for the cluster. Do not call it from within [`Self::with_state`].
     fn standing(&self) -> Standing {
         Standing::Current

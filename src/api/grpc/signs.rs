@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::timeout;
 
 use super::cluster::Cluster;
 use quorate_core::{
@@ -11,6 +14,8 @@ use quorate_core::{
 
 /// For how many watchdogs entries may be on their way. The others call again.
 const UNDER_WAY_LIMIT: usize = 4_096;
+/// How long a watchdog's next entry waits for the commit of the last. With slow disks it would seem silent otherwise.
+const COMMIT_PATIENCE: Duration = Duration::from_secs(2);
 
 type Key = (ServiceName, RegionName, Option<WatchdogName>);
 
@@ -81,7 +86,7 @@ impl Signs {
             self.cluster
                 .with_state(&mut |state, _| entry = sign.due_entry(state));
             if let Some(entry) = entry
-                && self.cluster.propose(entry).await.is_err()
+                && let Ok(Err(_)) = timeout(COMMIT_PATIENCE, self.cluster.propose(entry)).await
             {
                 // What has waited meanwhile may be old. The watchdog's next call proposes another.
                 self.under_way().remove(&key);

@@ -21,7 +21,7 @@ use crate::output::Screen;
 use crate::setup::node_file;
 use quorate_base::settings::Document;
 use quorate_core::validate::Path;
-use quorate_core::{NodeId, Site, human_duration};
+use quorate_core::{NodeId, Site};
 use quorate_proto::v1::{self, ListMembersResponse, MemberRole};
 
 /// How long the new node may take to get the cluster's state.
@@ -212,14 +212,7 @@ pub(super) async fn run(
         .map(|(node, host)| (*node, host))
         .chain([(&new, &host)])
         .collect();
-    let longest = ports::check(&machines, screen).await?;
-    if inventory
-        .round_trip_ms
-        .is_some_and(|ms| longest > Duration::from_millis(ms))
-    {
-        let measured = human_duration(longest);
-        screen.warn(format!("the longest round trip now takes {measured}: raise `round_trip` in [timing] on all nodes"));
-    }
+    ports::check(&machines, screen).await?;
 
     new.may_have_voted = true;
     inventory.replacement = Some((old.id, new.clone()));

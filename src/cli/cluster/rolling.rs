@@ -10,13 +10,10 @@ use super::members::{Members, Membership};
 use super::plan::{Change, Effect};
 use super::ports;
 use super::programs::Programs;
-use super::settings::Key;
 use crate::failure::{Exit, Failure};
 use crate::output::Screen;
 use crate::{backup, provider};
 use quorate_base::runtime::unix_time;
-use quorate_config::Timing;
-use quorate_core::human_duration;
 use quorate_proto::v1;
 
 /// A machine of the cluster file.
@@ -269,25 +266,12 @@ impl Rolling {
             host.step(&["create_store"]).await?;
             host.step(&["start"]).await?;
         }
-        if let Some(first) = new.first() {
+        if !new.is_empty() {
             let running = turns
                 .iter()
                 .filter(|turn| turn.is_working || turn.change.effect > Effect::Reload);
             let machines: Vec<_> = running.map(|turn| (&turn.node, &turn.host)).collect();
-            let longest = ports::check(&machines, screen).await.map_err(|failure| failure.hint("open these TCP ports in the firewalls, or give the machine an `address`; then run the command again"))?;
-            let written = first
-                .machine
-                .wanted
-                .settings
-                .0
-                .get(&Key::new(&["timing", "round_trip"]));
-            let setting = written.and_then(|value| humantime::parse_duration(value.as_str()?).ok());
-            if longest > setting.unwrap_or(Timing::default().round_trip) {
-                screen.warn(format!(
-                    "the longest round trip now takes {}: raise `round_trip` in [timing]",
-                    human_duration(longest)
-                ));
-            }
+            ports::check(&machines, screen).await.map_err(|failure| failure.hint("open these TCP ports in the firewalls, or give the machine an `address`; then run the command again"))?;
         }
         for Turn { node, host, .. } in turns.iter().filter(|turn| !turn.is_voter) {
             let member = node.member();

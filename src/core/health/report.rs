@@ -269,7 +269,7 @@ pub struct SelfCheck {
     /// Its controls, each with its error; `None` for one that works.
     #[serde(rename = "c", default, skip_serializing_if = "Vec::is_empty")]
     pub controls: Vec<(String, Option<String>)>,
-    /// Its peers, and whether it reached them.
+    /// Its peers, and whether they answered and could store.
     #[serde(rename = "p", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub peers: BTreeMap<NodeId, bool>,
     /// The zones and tables that services use, each with the reason why the node cannot write there; `None` if it can.

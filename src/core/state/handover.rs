@@ -74,11 +74,15 @@ impl State {
     pub(crate) fn followers(&self, leader: NodeId) -> BTreeSet<NodeId> {
         let voters = self.voters.keys().copied();
         voters
-            .filter(|node| !self.misses(leader, *node) && !self.misses(*node, leader))
+            .filter(|node| self.are_linked(leader, *node))
             .collect()
     }
 
-    /// Whether a node has said that it does not reach a peer.
+    pub fn are_linked(&self, one: NodeId, other: NodeId) -> bool {
+        !self.misses(one, other) && !self.misses(other, one)
+    }
+
+    /// Whether a node has said that it does not reach a peer, or that the peer cannot store.
     pub(crate) fn misses(&self, node: NodeId, peer: NodeId) -> bool {
         let observations = self.observations.get(&node);
         let check = observations.and_then(|observations| observations.self_check.as_ref());
@@ -189,7 +193,8 @@ impl State {
                 && !costs_a_service(**node)
         };
         let mut able = vec![];
-        for node in self.voters.keys().filter(may_lead) {
+        let reached = (self.voters.keys()).filter(|node| !self.misses(leader, **node));
+        for node in reached.filter(may_lead) {
             let Some(observations) = self
                 .live_observations(*node)
                 .filter(|it| it.blind.is_none())

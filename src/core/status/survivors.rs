@@ -55,7 +55,7 @@ impl Gap {
         };
         match self {
             Self::NoMajority => {
-                "too few nodes reach each other for a quorum: see `quoratectl member list`"
+                "too few nodes reach each other and can store: see `quoratectl member list`"
                     .to_owned()
             }
             Self::TooFewSites {

@@ -3,6 +3,7 @@
 use futures::future::join_all;
 
 use super::*;
+use crate::reports::REPORTS_LIMIT;
 use quorate_core::{EndpointId, Outcome, Report, Run};
 
 /// A log that refuses long entries, as the real one does.

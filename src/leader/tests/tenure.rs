@@ -77,26 +77,21 @@ async fn log_time_goes_on_between_two_leaderships_of_one_term() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_report_that_waits_for_the_one_before_it_ages() {
-    let (early, waits) = (Duration::from_secs(1), Duration::from_secs(2));
+async fn a_report_waits_only_a_moment_for_a_slow_commit_and_ages_meanwhile() {
     let world = World::new(Some(0), FenceReading::Absent, u32::MAX, Fault::Before);
-    *world.log.slow.lock().unwrap() = early + waits;
+    *world.log.slow.lock().unwrap() = Duration::from_secs(3);
     lead(&world, &mut None, async |leader| {
         let late = async {
-            tokio::time::sleep(early).await;
-            leader.report(report(2)).await
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            let sent = Instant::now();
+            assert!(leader.report(report(2)).await.is_ok());
+            let age = |state: &State| state.log_time().since(state.observations()[&1].received_at);
+            (sent.elapsed(), world.log.with_state(age))
         };
-        let (first, late) = tokio::join!(leader.report(report(1)), late);
-        assert!(first.is_ok() && late.is_ok());
+        let (_, (took, age)) = tokio::join!(leader.report(report(1)), late);
+        assert_eq!([took, age], [Duration::from_millis(30); 2]);
     })
     .await;
-    let age = world
-        .log
-        .with_state(|state| state.log_time().since(state.observations()[&1].received_at));
-    assert_eq!(
-        age, waits,
-        "it came in when the first had waited for a while"
-    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,7 +102,7 @@ async fn a_report_that_its_sender_gave_up_is_not_logged_afterwards() {
         let impatient = async {
             tokio::time::sleep(Duration::from_millis(1)).await;
             assert!(
-                tokio::time::timeout(Duration::from_secs(1), leader.report(report(2)))
+                tokio::time::timeout(Duration::from_millis(10), leader.report(report(2)))
                     .await
                     .is_err()
             );

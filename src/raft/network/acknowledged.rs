@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 
 use crate::types::LogId;
 use crate::wire::AppendResult;
@@ -40,7 +40,9 @@ impl Acknowledged {
     ) -> Result<AppendResult, LostEntry> {
         match &answer {
             Ok(last) => self.note(peer, term, *last),
-            Err(StreamAppendError::Conflict(lacking)) => {
+            Err(AppendError::Conflict {
+                log_id: lacking, ..
+            }) => {
                 // What an earlier leader sent may have been replaced since.
                 let was_acknowledged =
                     |(then, index): &(u64, u64)| *then == term && lacking.index() <= *index;
@@ -48,7 +50,7 @@ impl Acknowledged {
                     return Err(LostEntry(lacking.index()));
                 }
             }
-            Err(StreamAppendError::HigherVote(_)) => {}
+            Err(AppendError::HigherVote(_)) => {}
         }
         Ok(answer)
     }
@@ -72,7 +74,10 @@ mod tests {
                 .check(
                     peer,
                     term,
-                    Err(StreamAppendError::Conflict(log_id(3, index))),
+                    Err(AppendError::Conflict {
+                        log_id: log_id(3, index),
+                        hint: None,
+                    }),
                 )
                 .err()
         };

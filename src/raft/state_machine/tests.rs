@@ -17,8 +17,8 @@ async fn the_leader_is_answered_while_the_state_is_locked() {
     tokio::spawn(async move {
         let vote = Vote::new_committed(1, 1);
         for index in 0..5_u64 {
-            follower.peers().statuses().answer(1, Duration::ZERO);
-            follower.check_leader(1, &vote).unwrap();
+            follower.peers().statuses().answer(1);
+            follower.check_leader(1, &vote, Duration::ZERO).unwrap();
             let request = AppendEntriesRequest {
                 vote,
                 prev_log_id: index.checked_sub(1).map(|before| log_id(1, before)),
@@ -34,7 +34,7 @@ async fn the_leader_is_answered_while_the_state_is_locked() {
                     .append_entries(request)
                     .await
                     .unwrap()
-                    .is_success()
+                    .is_ok()
             );
         }
         done.send(()).unwrap();

@@ -9,6 +9,8 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+use std::sync::{Arc, mpsc};
+use std::thread;
 
 use prost::Message;
 
@@ -129,6 +131,47 @@ impl MetaFile {
             return Ok(());
         }
         self.file.sync_data()
+    }
+}
+
+/// Writes second copies on a thread of its own.
+pub(super) struct SecondCopy {
+    orders: mpsc::Sender<Meta>,
+    outcomes: mpsc::Receiver<io::Result<()>>,
+    is_under_way: bool,
+}
+
+impl SecondCopy {
+    pub(super) fn start(file: Arc<MetaFile>) -> io::Result<Self> {
+        let (orders, ordered) = mpsc::channel();
+        let (done, outcomes) = mpsc::channel();
+        let write_all = move || {
+            for meta in ordered {
+                // Nobody waits any more if this fails.
+                let _ = done.send(file.write_second(&meta));
+            }
+        };
+        let thread = thread::Builder::new().name("quorate-vote".to_owned());
+        thread.spawn(write_all)?;
+        Ok(Self {
+            orders,
+            outcomes,
+            is_under_way: false,
+        })
+    }
+
+    pub(super) fn begin(&mut self, meta: Meta) {
+        // If the thread has ended, `wait` says so.
+        let _ = self.orders.send(meta);
+        self.is_under_way = true;
+    }
+
+    /// Returns when the last copy is durable.
+    pub(super) fn wait(&mut self) -> io::Result<()> {
+        if !std::mem::take(&mut self.is_under_way) {
+            return Ok(());
+        }
+        self.outcomes.recv().map_err(io::Error::other)?
     }
 }
 

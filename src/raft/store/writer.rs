@@ -3,6 +3,8 @@
 //! An entry is reported durable after two syncs: first of its bytes, then of the new last index. Entries after the last
 //! index on disk were never reported, and are removed when the store is opened.
 //!
+//! The second copy of the vote file is synced on another thread, beside the next entries. So a batch follows after two syncs, not three.
+//!
 //! Between two syncs it removes a few purged entries, so that no append waits for thousands of removals.
 
 use std::io;
@@ -16,12 +18,11 @@ use metrics::histogram;
 use openraft::{LogIdOptionExt, storage::IOFlushed};
 use tokio::sync::oneshot;
 
-use super::dir::StoreKey;
 use super::engine::Engine;
 use super::format::Hash;
-use super::meta::{Meta, MetaFile};
+use super::meta::{Meta, MetaFile, SecondCopy};
+use super::syncs::DurableWrites;
 use crate::types::{LogId, TypeConfig, Vote};
-use quorate_core::StoreMark;
 
 /// How many jobs may wait. Another append blocks.
 const QUEUE: usize = 4_096;
@@ -29,7 +30,7 @@ const QUEUE: usize = 4_096;
 const BATCH: usize = 1_024;
 /// How long a new committed index may wait for another write that includes it. A node that loses it
 /// starts with an older state, as if it had died that much earlier.
-const COMMITTED_DELAY: Duration = Duration::from_millis(200);
+pub(crate) const COMMITTED_DELAY: Duration = Duration::from_millis(200);
 
 /// A task for the writer.
 pub(crate) enum Job {
@@ -47,6 +48,8 @@ pub(crate) enum Job {
     },
     /// Stores the committed index, without hurry.
     Committed(Option<LogId>),
+    /// Stores that the durable vote has won its election, without hurry.
+    Won(Vote),
 }
 
 /// A change of the vote file.
@@ -64,33 +67,6 @@ pub(crate) enum Change {
     },
 }
 
-/// The key of a store, and how many of its writes are durable. Clones share the number.
-#[derive(Debug, Clone)]
-pub(crate) struct DurableWrites {
-    pub key: StoreKey,
-    count: Arc<AtomicU64>,
-}
-
-impl DurableWrites {
-    pub(crate) fn new(key: StoreKey, count: u64) -> Self {
-        Self {
-            key,
-            count: Arc::new(count.into()),
-        }
-    }
-
-    pub(crate) fn mark(&self) -> StoreMark {
-        StoreMark {
-            id: self.key.id(),
-            writes: self.count.load(Ordering::Acquire),
-        }
-    }
-
-    pub(crate) fn set(&self, count: u64) {
-        self.count.store(count, Ordering::Release);
-    }
-}
-
 /// The handle of the writer thread. Dropping it finishes all waiting jobs and ends the thread.
 pub(crate) struct Writer {
     jobs: Option<SyncSender<Job>>,
@@ -106,17 +82,8 @@ impl Writer {
         writes: DurableWrites,
     ) -> io::Result<Self> {
         let (jobs, queue) = sync_channel(QUEUE);
-        let inserted = Arc::new(AtomicU64::new(0));
-        let worker = Worker {
-            inserted: inserted.clone(),
-            engine,
-            file,
-            meta,
-            writes,
-            is_dirty: false,
-            has_purged: false,
-            failure: None,
-        };
+        let worker = Worker::new(engine, file, meta, writes)?;
+        let inserted = worker.inserted.clone();
         let thread = thread::Builder::new()
             .name("quorate-log".to_owned())
             .spawn(move || worker.run(&queue))?;
@@ -170,10 +137,11 @@ impl Drop for Writer {
 
 struct Worker {
     engine: Arc<Engine>,
-    file: MetaFile,
+    file: Arc<MetaFile>,
+    second_copy: SecondCopy,
     meta: Meta,
     writes: DurableWrites,
-    /// Whether the committed index changed since the last write.
+    /// Whether `meta` has something that is stored without hurry.
     is_dirty: bool,
     /// Whether the engine may still have purged entries.
     has_purged: bool,
@@ -183,6 +151,26 @@ struct Worker {
 }
 
 impl Worker {
+    fn new(
+        engine: Arc<Engine>,
+        file: MetaFile,
+        meta: Meta,
+        writes: DurableWrites,
+    ) -> io::Result<Self> {
+        let file = Arc::new(file);
+        Ok(Self {
+            engine,
+            second_copy: SecondCopy::start(file.clone())?,
+            file,
+            meta,
+            writes,
+            is_dirty: false,
+            has_purged: false,
+            inserted: Arc::default(),
+            failure: None,
+        })
+    }
+
     fn run(mut self, queue: &Receiver<Job>) {
         loop {
             let first = if self.has_purged {
@@ -209,12 +197,14 @@ impl Worker {
         if self.is_dirty {
             self.perform(Vec::new());
         }
+        self.await_second_copy();
     }
 
     /// Both copies of the vote file name the purge by now, unless a write has failed.
     fn remove_some_purged(&mut self) {
         self.has_purged = false;
         if self.failure.is_none() {
+            let _busy = self.writes.begin();
             match self
                 .engine
                 .remove_some(0, Some(self.meta.purged.next_index()))
@@ -247,16 +237,21 @@ impl Worker {
                 .map(|_| ())
                 .map_err(|(kind, why)| io::Error::new(kind, why))
         };
+        let has_changes = jobs.iter().any(|job| matches!(job, Job::Change { .. }));
         for job in jobs {
             match job {
                 Job::Append { done, .. } => done.io_completed(report()),
                 // The change is durable, even if the caller no longer waits.
                 Job::Change { done, .. } => drop(done.send(report())),
-                Job::Committed(_) => {}
+                Job::Committed(_) | Job::Won(_) => {}
             }
         }
         if outcome == Ok(true) {
-            self.write_second_copy();
+            self.second_copy.begin(self.meta.clone());
+            // Until then it names entries that a change lets the next writes remove.
+            if has_changes {
+                self.await_second_copy();
+            }
         }
     }
 
@@ -286,18 +281,26 @@ impl Worker {
                     self.is_dirty |= self.meta.committed != *committed;
                     self.meta.committed = *committed;
                 }
+                Job::Won(vote) => (self.meta.vote, self.is_dirty) = (Some(*vote), true),
             }
         }
         let began = Instant::now();
         let has_entries = appends > 0;
         if has_entries {
+            let sync = self.writes.begin();
             self.engine.insert(&all_records)?;
             self.inserted.fetch_add(appends, Ordering::Release);
             self.engine.sync()?;
+            sync.finish();
         }
         if has_entries || has_changes {
             self.meta.seq += 1;
+            let busy = self.writes.begin();
+            self.second_copy.wait()?;
+            drop(busy);
+            let sync = self.writes.begin();
             self.file.write_first(&self.meta)?;
+            sync.finish();
             histogram!("quorate_log_sync_seconds").record(began.elapsed());
             self.writes.set(self.meta.seq);
             self.is_dirty = false;
@@ -305,8 +308,9 @@ impl Worker {
         Ok(has_entries || has_changes)
     }
 
-    fn write_second_copy(&mut self) {
-        if let Err(e) = self.file.write_second(&self.meta) {
+    fn await_second_copy(&mut self) {
+        let _busy = self.writes.begin();
+        if let Err(e) = self.second_copy.wait() {
             self.fail(&e);
         }
     }
@@ -328,7 +332,7 @@ impl Meta {
 mod tests {
     use openraft::type_config::TypeConfigExt;
 
-    use super::super::dir::{LOG, META, create_store};
+    use super::super::dir::{LOG, META, StoreKey, create_store};
     use super::super::format::NO_HASH;
     use super::*;
     use crate::types::log_id;
@@ -358,17 +362,8 @@ mod tests {
         }
         drop(jobs);
         let writes = DurableWrites::new(StoreKey([7; 16]), before);
-        Worker {
-            inserted: Arc::default(),
-            engine,
-            file,
-            meta,
-            writes: writes.clone(),
-            is_dirty: false,
-            has_purged: false,
-            failure: None,
-        }
-        .run(&queue);
+        let worker = Worker::new(engine, file, meta, writes.clone());
+        worker.unwrap().run(&queue);
         for outcome in waiting {
             outcome.await.unwrap().unwrap();
         }

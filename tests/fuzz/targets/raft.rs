@@ -141,6 +141,10 @@ fn some_messages() -> Vec<Vec<u8>> {
     let appended = |result| {
         pb::AppendEntriesResponse {
             result: Some(result),
+            hint: Some(pb::ConflictHint {
+                entries: vec![pb::LogId { term: 1, index: 1 }],
+            }),
+            promise_ms: 450,
         }
         .encode_to_vec()
     };

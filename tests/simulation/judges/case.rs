@@ -399,7 +399,13 @@ impl<'a> Case<'a> {
         } else {
             0
         };
-        Ok(5_000 + lease + patience + self.file.settings.time("promote_after").unwrap_or(0))
+        let promote_after = self.file.settings.time("promote_after").unwrap_or(0);
+        Ok(self.time_to_log_steps() + lease + patience + promote_after)
+    }
+
+    /// The start and the end of each step are commits, and so are the watchdogs' confirmations.
+    pub fn time_to_log_steps(&self) -> u64 {
+        5_000 + 3 * self.slowness()
     }
 
     pub fn longest_lease(&self) -> u64 {

@@ -1,14 +1,16 @@
-//! Invariants 7 and 8: nothing acknowledged is lost, and equal logs give equal states. A majority answers, and its evidence verifies.
+//! Invariants 7, 8 and 28: nothing acknowledged is lost, equal logs give equal states, and no change of members loses the quorum.
+//! A majority answers, and its evidence verifies.
 
 use std::collections::BTreeMap;
 
 use quorate::history::evidence;
 use quorate::proto::v1 as pb;
+use tonic::Code;
 
 use super::court::Court;
 use super::scene::Scene;
 use crate::simulation::clients::seen::News;
-use crate::simulation::script::Command;
+use crate::simulation::script::{Command, Fault, Seat};
 
 /// The observer tries one node after the other.
 const TIME_TO_FIND_A_NODE: u64 = 12_000;
@@ -59,6 +61,7 @@ impl Consensus {
                 _ => {}
             }
         }
+        judge_removals(scene, court);
         if scene.seen.read_at < scene.ago(2_000) {
             let limit = scene.time_to_log().map(|time| time + TIME_TO_FIND_A_NODE);
             court.owe("9/cluster-answers", (), limit, || {
@@ -114,5 +117,30 @@ impl Consensus {
                 "the cluster has taken its version too early".to_owned()
             });
         }
+    }
+}
+
+/// A removal that was not refused leaves a majority that was on when it was asked for.
+fn judge_removals(scene: &Scene<'_>, court: &mut Court) {
+    for news in &scene.seen.news {
+        let News::Answer(call) = news else { continue };
+        let call = &scene.seen.calls[*call];
+        let Command::RemoveMember(removed) = call.command else {
+            continue;
+        };
+        let was_off = |seat: &Seat| {
+            let faults = &scene.world.faults;
+            faults.lasted(call.sent_at..scene.now, |fault| {
+                *fault == Fault::PowerOff(*seat)
+            })
+        };
+        let seats = scene.voters().map(|machine| machine.seat);
+        let staying: Vec<_> = seats.filter(|seat| *seat != removed).collect();
+        let running = staying.iter().filter(|seat| !was_off(seat)).count();
+        let is_unknown = matches!(&call.answer, Some((_, Err(status))) if status.code() == Code::DeadlineExceeded);
+        let is_safe = call.accepted().is_none() && !is_unknown || running * 2 > staying.len();
+        court.require("28/removal", is_safe, || {
+            format!("{running} of {} voters run after it", staying.len())
+        });
     }
 }

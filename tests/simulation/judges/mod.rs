@@ -13,6 +13,7 @@ mod databases;
 mod decisions;
 mod delivery;
 mod destinations;
+mod elections;
 mod gates;
 mod high_ttl;
 mod incidents;
@@ -142,7 +143,7 @@ impl Proof {
         if self.proven == case.file.servers {
             return;
         }
-        let needed = case.file.interval + 2_000;
+        let needed = case.file.interval + 2_000 + case.slowness();
         if case.time_to_judge().is_err()
             || case.was_shaken(case.ago(8_000).max(1))
             || case
@@ -167,6 +168,7 @@ pub struct Bench {
     /// The violation that the script is about.
     awaited: Option<String>,
     consensus: consensus::Consensus,
+    elections: elections::Elections,
     /// By service and the beginning of its life.
     panels: BTreeMap<(App, u64), Panel>,
     /// How much of the logs is judged.
@@ -211,6 +213,7 @@ impl Bench {
         let court = &mut self.court;
         let judged = court.violations.len();
         self.consensus.look(scene, court);
+        self.elections.look(scene, court);
         notices::look(scene, court);
         agreement::look(scene, court);
         known::recognise(&mut court.violations[judged..], scene, None);

@@ -100,16 +100,15 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
         "more has failed than was promised",
     )?;
     let is_unseen = |fault: &Fault| {
-        fault.slows_log()
-            || matches!(
-                fault,
-                Fault::LateWrites(..)
-                    | Fault::ProviderSlow(_)
-                    | Fault::ActionHangs(..)
-                    | Fault::RunFails(..)
-                    | Fault::WatchdogDisk(..)
-                    | Fault::Lossy(..)
-            )
+        matches!(
+            fault,
+            Fault::LateWrites(..)
+                | Fault::ProviderSlow(_)
+                | Fault::ActionHangs(..)
+                | Fault::RunFails(..)
+                | Fault::WatchdogDisk(..)
+                | Fault::Lossy(..)
+        )
     };
     let is_limited = case
         .file
@@ -130,18 +129,23 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
         fault.locked_out(case.app).is_some() || matches!(fault, Fault::Cut(..) | Fault::OneWay(..))
     });
     let election = if deaths_of_nodes > 0 {
-        20 * case.world.round_trip()
+        20 * case.world.round_trip() + case.slowness()
     } else {
         0
     };
     let steps = if case.file.has("steps") {
-        5_000
+        case.time_to_log_steps()
             + case.longest_lease() * 11 / 10
             + case.file.settings.time("promote_after").unwrap_or(0)
     } else {
         0
     };
-    Ok(case.file.detection() + 4_000 + election + steps + if may_hand_over { HANDOVER } else { 0 })
+    let handover = if may_hand_over {
+        HANDOVER + case.slowness()
+    } else {
+        0
+    };
+    Ok(case.file.detection() + 4_000 + case.slowness() + election + steps + handover)
 }
 
 /// `None` unless the fault lets a node read the service's records, and not write them.

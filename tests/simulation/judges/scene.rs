@@ -59,7 +59,9 @@ impl Scene<'_> {
         let fit: Vec<_> = self
             .voters()
             .filter(|machine| {
-                !machine.is_lost && faults.has_power(machine.seat) && is_fit(machine.seat)
+                let works =
+                    faults.has_power(machine.seat) && !faults.has(&Fault::DiskHangs(machine.seat));
+                !machine.is_lost && works && is_fit(machine.seat)
             })
             .collect();
         let is_whole = !faults.any(Fault::cuts_links);
@@ -96,34 +98,51 @@ impl Scene<'_> {
         })
     }
 
-    /// Whether anything since then can have caused an election, or delayed the log.
+    /// Whether anything since then can have caused an election, or changed the speed of the log.
     pub fn was_shaken(&self, then: u64) -> bool {
+        let then = then.saturating_sub(self.slowness()).max(then.min(1));
         self.world
             .faults
             .changed(then..self.now + 1, Fault::disturbs_consensus)
-            || self.world.faults.any(Fault::slows_log)
-            || self.world.nodes_changed_at > then
+            || self.has_other_members(then)
+    }
+
+    /// Whether the members, their machines or their leader were changed on purpose since then.
+    pub fn has_other_members(&self, then: u64) -> bool {
+        self.world.nodes_changed_at > then
             || self
                 .seen
                 .commands_since(then)
                 .any(|command| command.changes_members() || matches!(command, Command::Lead(_)))
     }
 
+    /// How much later things may happen: the time for the slowest disk, and for each fault of the links. Work under way outlasts a fault.
+    pub fn slowness(&self) -> u64 {
+        let spells = self.world.faults.spells();
+        let recent = spells.filter(|(fault, time)| time.end >= self.ago(fault.slowness() / 4));
+        let (mut disks, mut links) = (0, BTreeSet::new());
+        for (fault, _) in recent {
+            if fault.slows_links() {
+                links.insert((fault.to_string(), fault.slowness()));
+            } else {
+                disks = fault.slowness().max(disks);
+            }
+        }
+        disks + links.iter().map(|(_, time)| time).sum::<u64>()
+    }
+
     /// How long the cluster may need to log something that is due, and a client to see that.
     pub fn time_to_log(&self) -> Result<u64, Excuse> {
         unless(!self.has_majority(0, |_| true), "no majority is connected")?;
-        unless(
-            self.world.faults.any(Fault::slows_log),
-            "a disk or the network is slow",
-        )?;
         unless(
             self.seen
                 .commands_since(self.seen.read_at)
                 .any(Command::changes_members),
             "the members change",
         )?;
-        let election = 20 * self.world.round_trip();
+        let election = 20 * self.world.round_trip() + self.slowness();
         Ok(3_000
+            + self.slowness()
             + if self.was_shaken(self.ago(RECONNECTION)) {
                 RECONNECTION + election
             } else {

@@ -95,10 +95,15 @@ events! {
         "one-way" => OneWay(sender: Seat, receiver: Seat),
         /// Its messages from and to other nodes wait.
         "pause" => Pause(node: Seat),
+        /// About once a second, each link between nodes stands still until TCP has sent a lost packet again.
         "packet-loss" => PacketLoss,
         /// Messages between nodes take up to 400 ms.
         "latency" => Latency,
+        /// Each message between nodes takes this much longer.
+        "delay" => Delay(one_way: Seconds),
         "slow-disk" => SlowDisk(node: Seat, sync: Seconds),
+        "slow-disks" => SlowDisks(sync: Seconds),
+        "disk-hangs" => DiskHangs(node: Seat),
         "wrong-clock" => WrongClock(node: Seat, hours: i64),
         /// It reaches no control and no server.
         "blind" => Blind(node: Seat),
@@ -234,11 +239,30 @@ events! {
 impl Fault {
     /// Whether it can cost a node its place in a majority, or cause an election.
     pub fn disturbs_consensus(&self) -> bool {
-        self.slows_log() || self.cuts_links() || matches!(self, Self::PowerOff(_) | Self::Blackout)
+        self.slows_log()
+            || self.cuts_links()
+            || matches!(
+                self,
+                Self::PowerOff(_) | Self::Blackout | Self::DiskHangs(_)
+            )
     }
 
     pub fn slows_log(&self) -> bool {
-        matches!(self, Self::PacketLoss | Self::Latency | Self::SlowDisk(..))
+        self.slowness() > 0
+    }
+
+    pub fn slows_links(&self) -> bool {
+        matches!(self, Self::PacketLoss | Self::Latency | Self::Delay(_))
+    }
+
+    /// How much later something may be decided, logged and seen: twenty syncs, or twenty round trips.
+    pub fn slowness(&self) -> u64 {
+        20 * match self {
+            Self::SlowDisk(_, sync) | Self::SlowDisks(sync) => sync.0,
+            Self::Delay(one_way) => 2 * one_way.0,
+            Self::Latency | Self::PacketLoss => 400,
+            _ => 0,
+        }
     }
 
     pub fn cuts_links(&self) -> bool {

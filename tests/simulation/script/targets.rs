@@ -72,6 +72,7 @@ impl Script {
             | Fault::Isolate(seat)
             | Fault::Pause(seat)
             | Fault::SlowDisk(seat, _)
+            | Fault::DiskHangs(seat)
             | Fault::WrongClock(seat, _)
             | Fault::Blind(seat)
             | Fault::NoControls(seat)
@@ -95,6 +96,8 @@ impl Script {
             Fault::Blackout
             | Fault::PacketLoss
             | Fault::Latency
+            | Fault::Delay(_)
+            | Fault::SlowDisks(_)
             | Fault::ReplicationStalls
             | Fault::TableDown(_) => Ok(()),
         }

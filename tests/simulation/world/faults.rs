@@ -58,6 +58,10 @@ impl Faults {
         self.active.iter().any(is_meant)
     }
 
+    pub fn spells(&self) -> impl Iterator<Item = &(Fault, Range<u64>)> {
+        self.spells.iter()
+    }
+
     pub fn times(&self, is_meant: impl Fn(&Fault) -> bool) -> impl Iterator<Item = &Range<u64>> {
         self.spells
             .iter()

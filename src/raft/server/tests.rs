@@ -1,17 +1,21 @@
-//! A snapshot that meets entries on a slow disk. Time is paused, so the order of events is always the same.
+//! What a follower with a slow disk answers. Time is paused, so the order of events is always the same.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use futures::join;
-use openraft::EntryPayload;
+use openraft::errors::{Fatal, RaftError};
+use openraft::{
+    EntryPayload,
+    raft::{AppendEntriesRequest, VoteRequest},
+};
 use tokio::time::{Instant, sleep};
 
-use super::*;
 use crate::simulated::Disk;
-use crate::types::{Entry, Membership, log_id};
-use crate::{Member, Raft, test_node};
+use crate::snapshot::Snapshot;
+use crate::types::{Entry, Membership, TypeConfig, Vote, log_id};
+use crate::{Member, Raft, test_node, wire};
 
 const SLOW_SYNC: Duration = Duration::from_secs(2);
 const MOMENT: Duration = Duration::from_millis(10);
@@ -55,6 +59,7 @@ async fn snapshot(last: u64) -> Snapshot {
     openraft
         .append_entries(entries(0..=last, last))
         .await
+        .unwrap()
         .unwrap();
     raft.wait_applied(last, SLOW_SYNC).await.unwrap();
     openraft.trigger().snapshot().await.unwrap();
@@ -70,17 +75,12 @@ async fn snapshot(last: u64) -> Snapshot {
 struct Follower {
     raft: Raft,
     disk: Disk,
-    installer: Installer,
 }
 
 impl Follower {
     async fn start() -> Self {
         let (raft, disk) = test_node::start(2).await;
-        let follower = Self {
-            raft,
-            disk,
-            installer: Installer::default(),
-        };
+        let follower = Self { raft, disk };
         follower.append(0, entries(0..=5, 5)).await;
         follower.disk.set_sync(SLOW_SYNC);
         follower
@@ -89,20 +89,15 @@ impl Follower {
     /// The request arrives after so many moments.
     async fn append(&self, moments: u32, request: AppendEntriesRequest<TypeConfig>) {
         sleep(MOMENT * moments).await;
-        self.installer.admit(&request).await;
-        assert_eq!(
-            self.raft.openraft().append_entries(request).await.unwrap(),
-            AppendEntriesResponse::Success
-        );
+        let answer = self.raft.openraft().append_entries(request).await.unwrap();
+        assert!(answer.is_ok(), "{answer:?}");
     }
 
     /// The snapshot arrives after so many moments.
     async fn install(&self, moments: u32, vote: Vote, snapshot: Snapshot) -> Vote {
         sleep(MOMENT * moments).await;
-        self.installer
-            .install(self.raft.openraft(), vote, snapshot)
-            .await
-            .unwrap()
+        let installed = self.raft.openraft().install_full_snapshot(vote, snapshot);
+        installed.await.unwrap().vote
     }
 
     async fn assert_applied(&self, index: u64) {
@@ -166,31 +161,74 @@ async fn a_snapshot_is_confirmed_only_when_its_entries_are_durable() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn entries_wait_for_an_installation_and_heartbeats_do_not() {
+async fn entries_follow_a_snapshot_that_is_being_installed() {
     let (snapshot, node) = (snapshot(20).await, Follower::start().await);
-    let heartbeat = async {
-        sleep(MOMENT * 2).await;
-        let began = Instant::now();
-        node.installer
-            .admit(&AppendEntriesRequest {
-                entries: vec![],
-                ..entries(6..=6, 5)
-            })
-            .await;
-        assert_eq!(began.elapsed(), Duration::ZERO);
-    };
-    let late = async {
-        node.append(2, entries(11..=30, 5)).await;
-        assert_eq!(node.disk.installed(), 1, "the snapshot came first");
-    };
     join!(
         node.append(0, entries(6..=10, 5)),
         node.install(1, leader(1), snapshot),
-        heartbeat,
-        late
+        node.append(2, entries(11..=30, 5)),
     );
     node.append(0, entries(31..=31, 31)).await;
     node.assert_applied(31).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_heartbeat_waits_for_no_entry() {
+    let node = Follower::start().await;
+    let heartbeat = async {
+        let began = Instant::now();
+        let request = AppendEntriesRequest {
+            entries: vec![],
+            ..entries(6..=6, 5)
+        };
+        node.append(1, request).await;
+        assert_eq!(began.elapsed(), MOMENT);
+    };
+    join!(node.append(0, entries(6..=10, 5)), heartbeat);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_answers_the_winner_without_another_sync() {
+    let node = Follower::start().await;
+    sleep(SLOW_SYNC).await;
+    let request = VoteRequest::new(Vote::new(2, 1), Some(log_id(1, 5)));
+    assert!(
+        node.raft
+            .openraft()
+            .vote(request)
+            .await
+            .unwrap()
+            .vote_granted
+    );
+    let began = Instant::now();
+    let heartbeat = AppendEntriesRequest {
+        vote: leader(2),
+        prev_log_id: None,
+        entries: vec![],
+        leader_commit: None,
+    };
+    node.append(0, heartbeat).await;
+    assert_eq!(began.elapsed(), Duration::ZERO);
+}
+
+/// A leader of Quorate 0.3.0 may send one.
+#[test]
+fn a_commit_of_a_later_term_is_refused() {
+    let receive = |commit| {
+        let request = AppendEntriesRequest {
+            leader_commit: Some(commit),
+            ..entries(12..=13, 0)
+        };
+        wire::append_request_from_proto(wire::append_request_to_proto(&request))
+    };
+    assert!(receive(log_id(1, 20)).is_ok());
+    assert!(matches!(
+        receive(log_id(2, 20)),
+        Err(wire::WireError::Invalid {
+            field: "committed",
+            ..
+        })
+    ));
 }
 
 #[tokio::test(start_paused = true)]
@@ -209,18 +247,21 @@ async fn a_replaced_leaders_snapshot_changes_nothing() {
     assert_eq!(node.disk.entries_from(0).len(), 11);
 }
 
-/// The other tests, the simulation and the torture rely on them. `Cargo.toml` switches them on.
+/// It also shows that the assertions are on (see `Cargo.toml`). The other tests, the simulation and the torture rely on them.
 #[tokio::test(start_paused = true)]
-async fn openrafts_assertions_are_on() {
-    let (snapshot, node) = (snapshot(20).await, Follower::start().await);
-    node.append(0, entries(6..=30, 5)).await;
-    let unguarded = node
-        .raft
-        .openraft()
-        .install_full_snapshot(leader(1), snapshot)
-        .await;
+async fn entries_that_would_fail_an_assertion_of_openraft_are_refused() {
+    let node = Follower::start().await;
+    node.assert_applied(5).await;
+    let request = AppendEntriesRequest {
+        vote: leader(2),
+        prev_log_id: Some(log_id(2, 3)),
+        entries: vec![],
+        leader_commit: None,
+    };
+    assert!(node.raft.check_entries(&request, &mut None).is_err());
+    let unguarded = node.raft.openraft().append_entries(request).await;
     assert!(
-        matches!(unguarded, Err(openraft::errors::Fatal::Panicked)),
+        matches!(unguarded, Err(RaftError::Fatal(Fatal::Panicked))),
         "{unguarded:?}"
     );
 }
