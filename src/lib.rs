@@ -53,6 +53,7 @@
 //! | What proves that a leader still leads? | `raft/proof.rs` |
 //! | Who leads when the leader is lost, and how soon? | `raft/election.rs` |
 //! | Why is a slow disk or link not taken for a dead one? | `raft/pace.rs`; why opinions stay fresh: `leader/reports.rs` |
+//! | What keeps a change of members from losing the quorum? | `raft/roll_call.rs` |
 //! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `core/state/restore.rs` |
 //! | What does a rollout wait for, and when does traffic return? | `core/rollout/steps.rs`; `leader/guards.rs` asks the guards |
 //! | How does only one region get the lease? | `core/decision/lease.rs`, `grants.rs`; what stops its holder in time: `cli/lease` |

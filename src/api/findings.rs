@@ -92,8 +92,8 @@ fn lack(members: &ListMembersResponse) -> (&'static str, String) {
     let absent = with(&[MemberHealth::Silent, MemberHealth::Refused]);
     let stalled = with(&[MemberHealth::Stalled]);
     let problems = |of: &[&MemberStatus]| {
-        let problems: Vec<_> = of.iter().map(|it| it.problem.as_str()).collect();
-        problems.join("; ")
+        let problems: Vec<_> = of.iter().copied().map(brief_problem).collect();
+        problems.join(", and ")
     };
     let all = voters().count();
     let (connected, needed) = (all - absent.len(), all / 2 + 1);
@@ -117,13 +117,13 @@ fn lack(members: &ListMembersResponse) -> (&'static str, String) {
         (
             "no quorum",
             format!(
-                "{storing} of {all} voting nodes answer and can store, and {needed} are needed, so nothing switches. {problems}"
+                "{storing} of {all} voting nodes answer and can store, and {needed} are needed, so nothing switches: {problems}"
             ),
         )
     } else if let Some(own) = stalled.iter().find(|it| it.id == members.answered_by) {
         (
             "this node follows no leader",
-            format!("{}. The other nodes may have a leader", own.problem),
+            format!("{}. Ask another node", brief_problem(own)),
         )
     } else if absent.is_empty() {
         (
@@ -140,4 +140,13 @@ fn lack(members: &ListMembersResponse) -> (&'static str, String) {
             ),
         )
     }
+}
+
+fn brief_problem(member: &MemberStatus) -> String {
+    let problem = match member.health() {
+        MemberHealth::Stalled => "cannot store, because its disk hangs",
+        MemberHealth::Refused => "is refused",
+        _ => "does not answer",
+    };
+    format!("node {} ({}) {problem}", member.id, member.site)
 }

@@ -11,7 +11,6 @@ use prost_types::Timestamp;
 use tokio::sync::{mpsc, watch};
 
 use super::Node;
-use quorate_api::findings;
 use quorate_api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing, VersionChange};
 use quorate_base::runtime::WallClock;
 use quorate_core::{
@@ -40,10 +39,7 @@ impl Cluster for Node {
                 return self.initialised().and_then(|()| self.refuse_if_retired());
             }
             self.catch_up_with_decisions().await?;
-            if self.raft.has_storing_majority() {
-                return Ok(());
-            }
-            Err(self.unavailable(findings::what_is_missing(&self.membership()), None))
+            self.require_storing_majority()
         })
     }
 

@@ -46,22 +46,34 @@ impl Node {
 
     /// Why this node changes nothing. It names the leader, because a change is made where the person's certificate is checked.
     pub(super) fn no_leader(&self) -> ClusterError {
-        let is_alive = self.raft.live_leader().is_some();
-        let leader = self.raft.leadership().borrow().leader.clone();
-        let why = match leader {
-            Some((id, _)) if id == self.raft.id() => {
+        let own_id = self.raft.id();
+        let live = self.raft.live_leader().filter(|(id, _)| *id != own_id);
+        let is_alive = live.is_some();
+        let leader = live.or_else(|| self.raft.leadership().borrow().leader.clone());
+        let why = match &leader {
+            Some((id, _)) if is_alive => format!("node {id} leads, and only the leader does this"),
+            Some((id, _)) if *id == own_id => {
                 "this node was elected last, but no quorum confirms it".to_owned()
             }
-            Some((id, _)) if is_alive => format!("node {id} leads, and only the leader does this"),
             Some((id, _)) => {
                 format!("the last leader, node {id}, is silent, and no new one is elected yet")
             }
-            None => format!(
-                "no leader is known: {}",
-                findings::what_is_missing(&self.membership())
-            ),
+            None => {
+                let missing = findings::what_is_missing(&self.membership());
+                format!("no leader is known: {missing}")
+            }
         };
-        self.unavailable(why, None)
+        self.unavailable(why, leader)
+    }
+
+    pub(super) fn require_storing_majority(&self) -> Result<(), ClusterError> {
+        if self.raft.has_storing_majority() {
+            return Ok(());
+        }
+        Err(ClusterError::Unavailable {
+            why: findings::what_is_missing(&self.membership()),
+            leader: None,
+        })
     }
 
     /// Nothing was changed. `leader` is who leads, if somebody knows it better than this node.
@@ -113,6 +125,7 @@ impl Node {
     /// Commits an action, if this node leads.
     pub(super) async fn commit(&self, action: Action) -> Result<Response, ClusterError> {
         let leader = self.local_leader().await.ok_or_else(|| self.no_leader())?;
+        self.require_storing_majority()?;
         leader.propose(action).await.map_err(|LeadershipLost| {
             warn!("this node lost its leadership: the outcome of a change is unknown");
             ClusterError::OutcomeUnknown

@@ -82,6 +82,11 @@ impl Node {
 
     /// Waits until this node has applied all that was committed before the call.
     pub(super) async fn confirm_state(&self) -> Result<(), ClusterError> {
+        let own_id = self.raft.id();
+        // It will not catch up, and the caller should ask another node at once.
+        if !self.raft.can_store(own_id) && self.raft.has_storing_majority() {
+            return Err(self.unavailable(format!("node {own_id} cannot store"), None));
+        }
         let index = self.read_index().await?;
         let applied = self.raft.wait_applied(index, CATCH_UP).await;
         applied.map_err(|why| self.unavailable(format!("this node is behind: {why}"), None))?;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::pace::LONGEST_WAIT;
 use super::types::Vote;
-use super::{Raft, lease};
+use super::{Leadership, Raft, lease};
 use quorate_core::NodeId;
 
 /// How often failed elections double the step.
@@ -114,11 +114,16 @@ impl Raft {
         let mut leadership = self.leadership();
         // An earlier process may have made a promise.
         let first_chance = Instant::now() + lease(round_trip);
-        let mut attempts = Attempts::default();
+        let (mut attempts, mut led_in) = (Attempts::default(), None);
         loop {
             let (now, trigger) = (Instant::now(), self.0.openraft.trigger());
-            let (triggered, wake) = if leadership.borrow().is_leader {
-                hearing.hear_leader(self.id(), lease(round_trip));
+            let Leadership {
+                term, is_leader, ..
+            } = *leadership.borrow();
+            let (triggered, wake) = if is_leader {
+                if led_in.replace(term) != Some(term) {
+                    hearing.hear_leader(self.id(), lease(round_trip));
+                }
                 (trigger.heartbeat().await, now + round_trip)
             } else {
                 let heard = hearing.last();
@@ -183,7 +188,7 @@ impl Raft {
     /// This node's place among those that may stand, and their number.
     ///
     /// A voter stands until its removal is committed: it may be the only one that has this entry, and then no other can win.
-    fn place(&self, heard: Heard) -> Option<(u32, u32)> {
+    pub(super) fn place(&self, heard: Heard) -> Option<(u32, u32)> {
         let metrics = self.0.openraft.server_metrics().borrow_watched().clone();
         let mut voters: Vec<_> = (metrics.membership_config.voter_ids())
             .chain(metrics.committed_membership_config.voter_ids())

@@ -55,22 +55,28 @@ fn committed_after(
 impl Raft {
     /// The leader, unless it has been silent for `ANSWER_TIMEOUT` and for as long as this node has promised to wait.
     pub fn live_leader(&self) -> Option<(NodeId, Member)> {
-        let leader = self.leadership().borrow().leader.clone()?;
-        (self.heard_within(ANSWER_TIMEOUT) == Some(leader.0)).then_some(leader)
+        let id = self.heard_within(ANSWER_TIMEOUT)?;
+        Some((id, self.member(id)?))
     }
 
     /// The leader that a quorum or this node has heard from within this time, or that has this node's promise.
+    ///
+    /// What was heard comes first: openraft knows of a new leader only once this node's disk has the vote.
     fn heard_within(&self, limit: Duration) -> Option<NodeId> {
-        if self.leadership().borrow().is_leader {
-            let metrics = self.0.openraft.metrics().borrow_watched().clone();
-            // A single voter needs no acknowledgement.
-            let is_alone = metrics.membership_config.voter_ids().count() == 1;
-            let is_answered = (metrics.last_quorum_acked).is_some_and(|at| at.elapsed() < limit);
-            return (is_alone || is_answered).then_some(self.id());
-        }
         let heard = self.hearing().last();
-        let (leader, at) = heard.leader.filter(|(id, _)| *id != self.id())?;
-        (at.elapsed() < limit || heard.promised_until > Some(Instant::now())).then_some(leader)
+        if let Some((leader, at)) = heard.leader.filter(|(id, _)| *id != self.id())
+            && (at.elapsed() < limit || heard.promised_until > Some(Instant::now()))
+        {
+            return Some(leader);
+        }
+        if !self.leadership().borrow().is_leader {
+            return None;
+        }
+        // A single voter needs no acknowledgement.
+        let is_alone = self.membership().voter_ids().count() == 1;
+        let metrics = self.0.openraft.metrics();
+        let answered = metrics.borrow_watched().last_quorum_acked;
+        (is_alone || answered.is_some_and(|at| at.elapsed() < limit)).then_some(self.id())
     }
 
     /// Whether the log says that node `id` was removed from the cluster.

@@ -17,6 +17,7 @@ mod pace;
 mod peer_status;
 mod peers;
 mod proof;
+mod roll_call;
 mod server;
 #[cfg(feature = "testing")]
 #[path = "../../tests/simulation/raft_log.rs"]

@@ -1,10 +1,7 @@
 //! Changes of the membership. Only the leader makes them, one at a time. A node id is never reused.
-//!
-//! No change is made unless a majority of the voters that it leaves answers at that moment (invariant 28).
 
 use std::{collections::BTreeSet, time::Duration};
 
-use futures::future::join_all;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -139,68 +136,6 @@ impl Raft {
             .await
     }
 
-    /// Fails unless these voters could elect a leader and commit now.
-    async fn check_quorum(&self, voters: &BTreeSet<NodeId>) -> Result<(), MemberError> {
-        let asked = voters.iter().map(async |id| (*id, self.absence(*id).await));
-        let (mut present, mut absences) = (vec![], vec![]);
-        for (id, absence) in join_all(asked).await {
-            match absence {
-                Some(why) => absences.push(why),
-                None => present.push(id),
-            }
-        }
-        let (all, needed) = (voters.len(), voters.len() / 2 + 1);
-        let why = if all == 0 {
-            "the last voter cannot be removed".to_owned()
-        } else if present.len() < needed {
-            format!(
-                "that would lose the quorum: {needed} of {all} voters would be needed, and {}. Repair that first, or remove that node",
-                absences.join(", and ")
-            )
-        } else if !self.could_elect(&present, needed).await {
-            "that would lose the quorum: the other voters do not reach each other. Repair the network between them first".to_owned()
-        } else {
-            return Ok(());
-        };
-        Err(MemberError::Refused(why))
-    }
-
-    /// Whether one of these nodes reaches so many of them. Their reports may lag behind a restart, so this waits a moment.
-    async fn could_elect(&self, nodes: &[NodeId], needed: usize) -> bool {
-        let could_lead = |leader: &NodeId| {
-            let reached = |id: &&NodeId| self.with_state(|state| state.are_linked(*leader, **id));
-            *leader == self.id() || nodes.iter().filter(reached).count() >= needed
-        };
-        let mut applied = self.applied();
-        let linked = async {
-            while !nodes.iter().any(could_lead) {
-                applied.changed().await.ok()?;
-            }
-            Some(())
-        };
-        tokio::time::timeout(OUTCOME_TIMEOUT, linked).await == Ok(Some(()))
-    }
-
-    /// Why a member could not take part in a commit now.
-    async fn absence(&self, id: NodeId) -> Option<String> {
-        let Some(member) = self.member(id) else {
-            return Some(format!("node {id} is not a member"));
-        };
-        let statuses = self.peers().statuses();
-        let trouble = if id != self.id() && !self.ask_status(id, &member, ANSWER_TIMEOUT).await {
-            "does not answer"
-        } else if statuses.refusal(id).is_some() {
-            "is refused"
-        } else if statuses.needs_upgrade(id).is_some() {
-            "cannot read the log"
-        } else if statuses.stall(id).is_some() {
-            "cannot store"
-        } else {
-            return None;
-        };
-        Some(format!("node {id} ({}) {trouble}", member.site))
-    }
-
     /// Transfers the leadership to the voter `to`, and waits until it leads.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MemberError> {
         if !self.voters()?.contains(&to) {
@@ -214,6 +149,7 @@ impl Raft {
             return Ok(());
         }
         if let Some(why) = self.absence(to).await {
+            self.voters()?;
             return Err(MemberError::Refused(format!("{why}, so it cannot lead")));
         }
         let trigger = self.0.openraft.trigger();
@@ -260,7 +196,7 @@ impl Raft {
     }
 
     /// The voters. Fails if this node knows that it is not the leader.
-    fn voters(&self) -> Result<BTreeSet<NodeId>, MemberError> {
+    pub(super) fn voters(&self) -> Result<BTreeSet<NodeId>, MemberError> {
         let leadership = self.leadership().borrow().clone();
         if !leadership.is_leader {
             return Err(NotLeader {

@@ -211,6 +211,32 @@ async fn a_voter_answers_the_winner_without_another_sync() {
     assert_eq!(began.elapsed(), Duration::ZERO);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_voter_has_a_turn_until_its_removal_is_committed() {
+    let node = Follower::start().await;
+    let member = |id| {
+        let (site, address) = ("a".parse().unwrap(), "127.0.0.1:0".to_owned());
+        (id, Member { site, address })
+    };
+    let steps: [(u64, &[u64], u64, bool); 3] = [
+        (6, &[1, 2], 6, true),
+        (7, &[1], 6, true),
+        (8, &[1], 7, false),
+    ];
+    for (index, voters, committed, has_turn) in steps {
+        let members: BTreeMap<_, _> = voters.iter().copied().map(member).collect();
+        let membership = Membership::new(vec![members.keys().copied().collect()], members);
+        let mut request = entries(index..=index, committed);
+        if index < 8 {
+            request.entries[0].payload = EntryPayload::Membership(membership.unwrap());
+        }
+        node.append(0, request).await;
+        sleep(MOMENT).await;
+        let place = node.raft.place(node.raft.hearing().last());
+        assert_eq!(place.is_some(), has_turn, "after entry {index}");
+    }
+}
+
 /// A leader of Quorate 0.3.0 may send one.
 #[test]
 fn a_commit_of_a_later_term_is_refused() {
