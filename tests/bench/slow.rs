@@ -1,4 +1,4 @@
-//! A failover on slow disks, beside a change in etcd on the same disks. Regions are probed every second, and one failure is an outage.
+//! A failover on slow disks, beside a change in etcd on the same disks. Regions are probed every 2 s, and one failure is an outage.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -95,7 +95,6 @@ pub fn measure(table: &mut Table, rounds: u32) {
 
 fn measure_quorate(table: &mut Table, case: Case) {
     let services = [Service {
-        interval: 1,
         fall: "1",
         policy: "steady = '0s'",
         ..Service::new("app", [127, 0, 1, 1].into())
