@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::answers::{all_answer, time_changes};
-use crate::common::cluster::{Cluster, EAST, until};
+use crate::common::cluster::{Cluster, EAST};
 use crate::common::daemon::Daemon;
 use crate::common::slow::{SlowDisk, Starved};
 use crate::endpoints::{Endpoints, Failure};
@@ -16,6 +16,8 @@ use crate::{block_on, each_round, setting};
 const SYNCS_MS: [u32; 4] = [100, 350, 700, 2_000];
 /// How long the disks are slow before the outage. An election in this time counts too.
 const BEFORE: Duration = Duration::from_secs(5);
+/// How long etcd gets for one change. It may lose its leader for good.
+const PATIENCE: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Leader {
@@ -142,11 +144,17 @@ fn measure_etcd(table: &mut Table, case: Case) {
     if case.leader == Leader::Dies {
         cluster.members[0].process = None;
     }
-    until("etcd accepts a change", Duration::from_mins(2), || {
-        block_on(etcd::put(cluster.channel(1), "app", b"down".to_vec()))
+    let accepted = block_on(async {
+        let change = async {
+            while (etcd::put(cluster.channel(1), "app", b"down".to_vec()).await).is_none() {
+                tokio::time::sleep(Duration::from_millis(40)).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, change).await
     });
     let (row, took) = (case.row(), began.elapsed().as_secs_f64());
-    table.add(&row, &format!("{ETCD}: one change, s"), took);
+    let outcome = accepted.map_or("no change within", |()| "one change");
+    table.add(&row, &format!("{ETCD}: {outcome}, s"), took);
     let terms = figure(cluster.term(1) - first_term);
     table.add(&row, &format!("{ETCD}: terms"), terms);
 }
