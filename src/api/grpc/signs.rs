@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::cluster::Cluster;
 use quorate_core::{
@@ -16,6 +17,8 @@ use quorate_core::{
 const UNDER_WAY_LIMIT: usize = 4_096;
 /// How long a watchdog's next entry waits for the commit of the last. With slow disks it would seem silent otherwise.
 const COMMIT_PATIENCE: Duration = Duration::from_secs(2);
+/// With commits this slow, the applied state is too old to say whether a sign is due. Late signs would raise `no-writes`.
+const SLOW_COMMIT: Duration = Duration::from_secs(1);
 
 type Key = (ServiceName, RegionName, Option<WatchdogName>);
 
@@ -33,14 +36,14 @@ pub(super) struct Sign {
 }
 
 impl Sign {
-    fn due_entry(&self, state: &State) -> Option<Action> {
+    fn due_entry(&self, state: &State, is_behind: bool) -> Option<Action> {
         let service = state.services().get(&self.service)?;
         let now = state.log_time();
-        let is_first = state.awaits_first_sign(service, &self.region);
+        let is_urgent = is_behind || state.awaits_first_sign(service, &self.region);
         let takes_reports = self.name.is_some() && state.watches_writers();
         if !takes_reports {
             let is_due =
-                self.is_in_force && (is_first || service.should_log_watchdog(&self.region, now));
+                self.is_in_force && (is_urgent || service.should_log_watchdog(&self.region, now));
             return is_due.then(|| Action::Watchdog {
                 service: self.service.clone(),
                 region: self.region.clone(),
@@ -48,7 +51,7 @@ impl Sign {
         }
         // Without a report, its fence is not in force yet.
         let report = self.report.as_ref()?;
-        let is_due = is_first || service.should_log_report(report, now);
+        let is_due = is_urgent || service.should_log_report(report, now);
         is_due.then(|| Action::WatchdogReport {
             service: self.service.clone(),
             report: Box::new(report.clone()),
@@ -61,6 +64,8 @@ pub(super) struct Signs {
     cluster: Arc<dyn Cluster>,
     /// The watchdogs whose entries are on their way, each with its newest call since.
     under_way: Mutex<BTreeMap<Key, Option<Sign>>>,
+    /// Whether the last sign's commit was slow.
+    is_behind: AtomicBool,
 }
 
 impl Signs {
@@ -68,6 +73,7 @@ impl Signs {
         Arc::new(Self {
             cluster,
             under_way: Mutex::default(),
+            is_behind: AtomicBool::default(),
         })
     }
 
@@ -83,11 +89,16 @@ impl Signs {
     async fn propose_all(self: Arc<Self>, key: Key) {
         while let Some(sign) = self.take_next(&key) {
             let mut entry = None;
+            let is_behind = self.is_behind.load(Ordering::Relaxed);
             self.cluster
-                .with_state(&mut |state, _| entry = sign.due_entry(state));
-            if let Some(entry) = entry
-                && let Ok(Err(_)) = timeout(COMMIT_PATIENCE, self.cluster.propose(entry)).await
-            {
+                .with_state(&mut |state, _| entry = sign.due_entry(state, is_behind));
+            let Some(entry) = entry else { continue };
+
+            let began = Instant::now();
+            let outcome = timeout(COMMIT_PATIENCE, self.cluster.propose(entry)).await;
+            self.is_behind
+                .store(began.elapsed() >= SLOW_COMMIT, Ordering::Relaxed);
+            if let Ok(Err(_)) = outcome {
                 // What has waited meanwhile may be old. The watchdog's next call proposes another.
                 self.under_way().remove(&key);
                 return;
