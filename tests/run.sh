@@ -20,9 +20,9 @@ A PART is the beginning of the names of tests: `dns`, `providers::powerdns` or `
 `changed` remembers what has passed. After an interruption or a mend, it runs only the rest, and what the mend can affect.
 
 Options:
-  --since COMMIT  what `changed` compares with (default: the upstream branch, or else where this clone began)
+  --since COMMIT  only for `changed`: what it compares with (default: the upstream branch, or else where this clone began)
   --except PART   leaves this part out; may be repeated
-  --list          prints the tier and the name of each chosen test, or the names of the benchmarks, and runs nothing
+  --list          builds the chosen tests and prints their tiers and names, or the names of the benchmarks; runs nothing
   --no-skip       a test that lacks a program fails instead of being skipped
   --no-install    installs nothing
   --verbose       prints the output of all tests, not only of those that fail
@@ -37,6 +37,7 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   FUZZ_SECONDS, FUZZ_SEED           how long the decoders are fuzzed, and with which inputs
   BENCH_ROUNDS                      how often each benchmark is repeated (default 5)
   BENCH_SERVICES, BENCH_OUTAGES     the size of the benchmarks busy, mass, growth and wear
+  BENCH_VOTERS                      3 or 5: the benchmark slow measures only such clusters
   QUORATE_PROGRAMS                  a directory with the programs to measure (default: deploy/compile builds them)
   QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
   QUORATE_TEST_LOGS                 the directory for logs (default target/test-logs); runs side by side each need their own
