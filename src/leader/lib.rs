@@ -65,8 +65,8 @@ pub use verdict_log::{VerdictChange, VerdictLog};
 use quorate_aws::dynamodb::Tables;
 use quorate_base::runtime::WallClock;
 use quorate_core::{
-    Action, ClusterId, Command, DnsRound, NameserverLine, Position, Record, Response, RrSet,
-    Sabotage, ServiceName, ServiceState, Services, State, WatchedDns, millis,
+    Action, ClusterId, Command, DnsRound, LogTime, NameserverLine, Position, Record, Response,
+    RrSet, Sabotage, ServiceName, ServiceState, Services, State, WatchedDns, millis,
 };
 use quorate_providers::Providers;
 
@@ -241,6 +241,11 @@ impl<L: Log> Leader<L> {
     /// The term in which this node leads.
     pub fn term(&self) -> u64 {
         self.tenure.term
+    }
+
+    /// The log time that an entry would get now.
+    pub fn now(&self) -> LogTime {
+        self.tenure.now()
     }
 
     /// Commits and applies an action.

@@ -14,9 +14,9 @@ use super::Node;
 use quorate_api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing, VersionChange};
 use quorate_base::runtime::WallClock;
 use quorate_core::{
-    Action, Actor, AuditOutcome, EndpointId, MembershipChange, NodeId, Position, ProviderName,
-    Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site, State, Version,
-    human_duration, millis,
+    Action, Actor, AuditOutcome, EndpointId, LogTime, MembershipChange, NodeId, Position,
+    ProviderName, Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site,
+    State, Version, human_duration, millis,
 };
 use quorate_inspect::allowance::is_unmetered;
 use quorate_inspect::{InspectionRequest, NodeAnswer};
@@ -103,6 +103,10 @@ impl Cluster for Node {
             }
             self.commit(action).await
         })
+    }
+
+    fn time_as_leader(&self) -> Option<LogTime> {
+        Some(self.local_leader.borrow().as_ref()?.now())
     }
 
     fn redirect_to_leader(&self) -> Result<(), ClusterError> {

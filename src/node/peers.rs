@@ -52,6 +52,7 @@ impl Node {
         let leader = live.or_else(|| self.raft.leadership().borrow().leader.clone());
         let why = match &leader {
             Some((id, _)) if is_alive => format!("node {id} leads, and only the leader does this"),
+            _ if !self.raft.can_store(own_id) => findings::what_is_missing(&self.membership()),
             Some((id, _)) if *id == own_id => {
                 "this node was elected last, but no quorum confirms it".to_owned()
             }
@@ -125,7 +126,13 @@ impl Node {
     /// Commits an action, if this node leads.
     pub(super) async fn commit(&self, action: Action) -> Result<Response, ClusterError> {
         let leader = self.local_leader().await.ok_or_else(|| self.no_leader())?;
-        self.require_storing_majority()?;
+        // Reports queue for the disks, and move the log time on. A watchdog's signs must queue among them, or it would seem silent.
+        if !matches!(
+            action,
+            Action::Watchdog { .. } | Action::WatchdogReport { .. }
+        ) {
+            self.require_storing_majority()?;
+        }
         leader.propose(action).await.map_err(|LeadershipLost| {
             warn!("this node lost its leadership: the outcome of a change is unknown");
             ClusterError::OutcomeUnknown

@@ -10,8 +10,8 @@ use super::Standing;
 use crate::reads::{compute, survey};
 use quorate_base::tls::Identity;
 use quorate_core::{
-    Action, Actor, EndpointId, Holder, MembershipChange, NodeId, Position, ProviderName, Record,
-    Response, RrSet, Service, ServiceName, State,
+    Action, Actor, EndpointId, Holder, LogTime, MembershipChange, NodeId, Position, ProviderName,
+    Record, Response, RrSet, Service, ServiceName, State,
 };
 use quorate_inspect::{InspectionRequest, NodeAnswer};
 use quorate_leader::{
@@ -126,6 +126,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// [`ClusterError::NotInitialised`], [`ClusterError::Unavailable`] (not proposed), [`ClusterError::OutcomeUnknown`].
     /// A refusal by the state is not an error here but [`Response::Refused`].
     fn propose(&self, action: Action) -> BoxFuture<'_, Result<Response, ClusterError>>;
+
+    /// The log time that an entry would get now, if this node leads.
+    fn time_as_leader(&self) -> Option<LogTime> {
+        None
+    }
 
     /// Fails and names the leader, if another node leads. While there is a leader, only it may ask other nodes for an inspection.
     fn redirect_to_leader(&self) -> Result<(), ClusterError> {

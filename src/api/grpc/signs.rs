@@ -2,23 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::cluster::Cluster;
 use quorate_core::{
-    Action, RegionName, ServiceName, State, WatchdogCertificate, WatchdogName, WatchdogReport,
+    Action, LogTime, RegionName, ServiceName, State, WatchdogCertificate, WatchdogName,
+    WatchdogReport,
 };
 
 /// For how many watchdogs entries may be on their way. The others call again.
 const UNDER_WAY_LIMIT: usize = 4_096;
 /// How long a watchdog's next entry waits for the commit of the last. With slow disks it would seem silent otherwise.
 const COMMIT_PATIENCE: Duration = Duration::from_secs(2);
-/// With commits this slow, the applied state is too old to say whether a sign is due. Late signs would raise `no-writes`.
-const SLOW_COMMIT: Duration = Duration::from_secs(1);
 
 type Key = (ServiceName, RegionName, Option<WatchdogName>);
 
@@ -36,10 +34,10 @@ pub(super) struct Sign {
 }
 
 impl Sign {
-    fn due_entry(&self, state: &State, is_behind: bool) -> Option<Action> {
+    /// `now` is the leader's time. That of the state stands still while a commit waits, and then no sign would become due.
+    fn due_entry(&self, state: &State, now: LogTime) -> Option<Action> {
         let service = state.services().get(&self.service)?;
-        let now = state.log_time();
-        let is_urgent = is_behind || state.awaits_first_sign(service, &self.region);
+        let is_urgent = state.awaits_first_sign(service, &self.region);
         let takes_reports = self.name.is_some() && state.watches_writers();
         if !takes_reports {
             let is_due =
@@ -64,8 +62,6 @@ pub(super) struct Signs {
     cluster: Arc<dyn Cluster>,
     /// The watchdogs whose entries are on their way, each with its newest call since.
     under_way: Mutex<BTreeMap<Key, Option<Sign>>>,
-    /// Whether the last sign's commit was slow.
-    is_behind: AtomicBool,
 }
 
 impl Signs {
@@ -73,7 +69,6 @@ impl Signs {
         Arc::new(Self {
             cluster,
             under_way: Mutex::default(),
-            is_behind: AtomicBool::default(),
         })
     }
 
@@ -89,15 +84,13 @@ impl Signs {
     async fn propose_all(self: Arc<Self>, key: Key) {
         while let Some(sign) = self.take_next(&key) {
             let mut entry = None;
-            let is_behind = self.is_behind.load(Ordering::Relaxed);
-            self.cluster
-                .with_state(&mut |state, _| entry = sign.due_entry(state, is_behind));
+            let now = self.cluster.time_as_leader();
+            self.cluster.with_state(&mut |state, _| {
+                entry = sign.due_entry(state, now.unwrap_or(state.log_time()))
+            });
             let Some(entry) = entry else { continue };
 
-            let began = Instant::now();
             let outcome = timeout(COMMIT_PATIENCE, self.cluster.propose(entry)).await;
-            self.is_behind
-                .store(began.elapsed() >= SLOW_COMMIT, Ordering::Relaxed);
             if let Ok(Err(_)) = outcome {
                 // What has waited meanwhile may be old. The watchdog's next call proposes another.
                 self.under_way().remove(&key);
