@@ -129,7 +129,7 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
         fault.locked_out(case.app).is_some() || matches!(fault, Fault::Cut(..) | Fault::OneWay(..))
     });
     let election = if deaths_of_nodes > 0 {
-        20 * case.world.round_trip() + case.slowness()
+        20 * case.world.round_trip() + case.slowness_of_failover()
     } else {
         0
     };
@@ -141,11 +141,11 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
         0
     };
     let handover = if may_hand_over {
-        HANDOVER + case.slowness()
+        HANDOVER + case.slowness_of_failover()
     } else {
         0
     };
-    Ok(case.file.detection() + 4_000 + case.slowness() + election + steps + handover)
+    Ok(case.file.detection() + 4_000 + case.slowness_of_failover() + election + steps + handover)
 }
 
 /// `None` unless the fault lets a node read the service's records, and not write them.

@@ -108,7 +108,7 @@ impl Scene<'_> {
     }
 
     /// Whether the members, their machines or their leader were changed on purpose since then.
-    pub fn has_other_members(&self, then: u64) -> bool {
+    fn has_other_members(&self, then: u64) -> bool {
         self.world.nodes_changed_at > then
             || self
                 .seen
@@ -116,8 +116,20 @@ impl Scene<'_> {
                 .any(|command| command.changes_members() || matches!(command, Command::Lead(_)))
     }
 
-    /// How much later things may happen: the time for the slowest disk, and for each fault of the links. Work under way outlasts a fault.
+    /// How much later things may be decided, logged and seen.
     pub fn slowness(&self) -> u64 {
+        let (disks, links) = self.slowness_of_disks_and_links();
+        disks + links
+    }
+
+    /// How much later a failover or an election may end. Invariant 27 gives each of them ten syncs.
+    pub fn slowness_of_failover(&self) -> u64 {
+        let (disks, links) = self.slowness_of_disks_and_links();
+        disks / 2 + links
+    }
+
+    /// The time for the slowest disk, and for each fault of the links. Work under way outlasts a fault.
+    fn slowness_of_disks_and_links(&self) -> (u64, u64) {
         let spells = self.world.faults.spells();
         let recent = spells.filter(|(fault, time)| time.end >= self.ago(fault.slowness() / 4));
         let (mut disks, mut links) = (0, BTreeSet::new());
@@ -128,7 +140,7 @@ impl Scene<'_> {
                 disks = fault.slowness().max(disks);
             }
         }
-        disks + links.iter().map(|(_, time)| time).sum::<u64>()
+        (disks, links.iter().map(|(_, time)| time).sum())
     }
 
     /// How long the cluster may need to log something that is due, and a client to see that.
