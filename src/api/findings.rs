@@ -41,7 +41,7 @@ pub fn of_members(members: &ListMembersResponse) -> Vec<Finding> {
     let found = members
         .members
         .iter()
-        .flat_map(|it| [ill_health(it), expiry(it)]);
+        .flat_map(|member| [ill_health(member), expiry(member)]);
     found.flatten().collect()
 }
 
@@ -68,78 +68,111 @@ fn expiry(member: &MemberStatus) -> Option<Finding> {
 }
 
 fn no_leader(members: &ListMembersResponse) -> Finding {
-    let (text, cause) = lack(members);
-    Finding::new(FindingKind::NoLeader, None, "", text)
-        .because(cause)
+    let lack = Lack::of(members);
+    Finding::new(FindingKind::NoLeader, None, "", lack.headline())
+        .because(lack.cause())
         .with_command("member list")
 }
 
 /// Why this node has no leader that can commit.
 pub fn what_is_missing(members: &ListMembersResponse) -> String {
-    lack(members).1
+    Lack::of(members).cause()
 }
 
-/// What this node lacks, and why.
-fn lack(members: &ListMembersResponse) -> (&'static str, String) {
-    let voters = || {
-        let all = members.members.iter();
-        all.filter(|it| it.role() == MemberRole::Voter)
-    };
-    let with = |healths: &[MemberHealth]| -> Vec<_> {
-        let found = voters().filter(|it| healths.contains(&it.health()));
-        found.collect()
-    };
-    let absent = with(&[MemberHealth::Silent, MemberHealth::Refused]);
-    let stalled = with(&[MemberHealth::Stalled]);
-    let problems = |of: &[&MemberStatus]| {
-        let problems: Vec<_> = of.iter().copied().map(brief_problem).collect();
-        problems.join(", and ")
-    };
-    let all = voters().count();
-    let (connected, needed) = (all - absent.len(), all / 2 + 1);
-    let storing = connected - stalled.len();
+/// What keeps this node from having a leader that can commit.
+enum Lack<'a> {
+    Cluster,
+    Connections {
+        voters: usize,
+        connected: usize,
+    },
+    Disks {
+        voters: usize,
+        unfit: Vec<&'a MemberStatus>,
+    },
+    OwnDisk(&'a MemberStatus),
+    Election,
+    Leader {
+        absent: Vec<&'a MemberStatus>,
+    },
+}
 
-    if all == 0 {
-        (
-            "this node is in no cluster yet",
-            "run `quoratectl member init` for a new cluster, or `quoratectl member add` at the nodes of an existing one".to_owned(),
-        )
-    } else if connected < needed {
-        (
-            "no quorum",
-            format!(
-                "this node reaches {connected} of {all} voting nodes, itself included, and {needed} are needed. \
-                 Nothing switches, and DNS stays as it is. Start the other nodes, or repair the network between them"
+impl<'a> Lack<'a> {
+    fn of(list: &'a ListMembersResponse) -> Self {
+        let (mut voters, mut absent, mut stalled) = (0, vec![], vec![]);
+        for member in &list.members {
+            if member.role() != MemberRole::Voter {
+                continue;
+            }
+            voters += 1;
+            match member.health() {
+                MemberHealth::Silent | MemberHealth::Refused => absent.push(member),
+                MemberHealth::Stalled => stalled.push(member),
+                _ => {}
+            }
+        }
+        let connected = voters - absent.len();
+        let storing = connected - stalled.len();
+
+        if voters == 0 {
+            Self::Cluster
+        } else if connected < majority(voters) {
+            Self::Connections { voters, connected }
+        } else if storing < majority(voters) {
+            let unfit = [stalled, absent].concat();
+            Self::Disks { voters, unfit }
+        } else if let Some(own) = stalled.iter().find(|member| member.id == list.answered_by) {
+            Self::OwnDisk(own)
+        } else if absent.is_empty() {
+            Self::Election
+        } else {
+            Self::Leader { absent }
+        }
+    }
+
+    fn headline(&self) -> &'static str {
+        match self {
+            Self::Cluster => "this node is in no cluster yet",
+            Self::Connections { .. } | Self::Disks { .. } => "no quorum",
+            Self::OwnDisk(_) => "this node follows no leader",
+            Self::Election | Self::Leader { .. } => "no leader",
+        }
+    }
+
+    fn cause(&self) -> String {
+        match self {
+            Self::Cluster => {
+                "run `quoratectl member init` for a new cluster, or `quoratectl member add` at the nodes of an existing one".to_owned()
+            }
+            Self::Connections { voters, connected } => format!(
+                "this node reaches {connected} of {voters} voting nodes, itself included, and {} are needed. \
+                 Nothing switches, and DNS stays as it is. Start the other nodes, or repair the network between them",
+                majority(*voters)
             ),
-        )
-    } else if storing < needed {
-        let problems = problems(&[stalled, absent].concat());
-        (
-            "no quorum",
-            format!(
-                "{storing} of {all} voting nodes answer and can store, and {needed} are needed, so nothing switches: {problems}"
+            Self::Disks { voters, unfit } => format!(
+                "{} of {voters} voting nodes answer and can store, and {} are needed, so nothing switches: {}",
+                voters - unfit.len(),
+                majority(*voters),
+                brief_problems(unfit)
             ),
-        )
-    } else if let Some(own) = stalled.iter().find(|it| it.id == members.answered_by) {
-        (
-            "this node follows no leader",
-            format!("{}. Ask another node", brief_problem(own)),
-        )
-    } else if absent.is_empty() {
-        (
-            "no leader",
-            "an election is under way. Nothing switches until it ends".to_owned(),
-        )
-    } else {
-        (
-            "no leader",
-            format!(
+            Self::OwnDisk(own) => format!("{}. Ask another node", brief_problem(own)),
+            Self::Election => "an election is under way. Nothing switches until it ends".to_owned(),
+            Self::Leader { absent } => format!(
                 "this node reaches a majority, but no leader. If that lasts, the others do not reach each other, or follow a node \
                  that this one does not reach: {}",
-                problems(&absent)
+                brief_problems(absent)
             ),
-        )
+        }
     }
+}
+
+fn majority(voters: usize) -> usize {
+    voters / 2 + 1
+}
+
+fn brief_problems(members: &[&MemberStatus]) -> String {
+    let problems: Vec<_> = members.iter().copied().map(brief_problem).collect();
+    problems.join(", and ")
 }
 
 fn brief_problem(member: &MemberStatus) -> String {

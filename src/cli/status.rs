@@ -6,7 +6,7 @@ use super::connect::{Kind, Session, Verdicts};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, count_services, ms, printable};
 use super::{earlier_nodes, findings};
-use quorate_core::{Severity, clip, join};
+use quorate_core::{Severity, abbreviate, join};
 use quorate_proto::v1::{self, GetStatusResponse, ServiceSummary, StatusFinding};
 
 /// The screen that the answer must fit.
@@ -97,7 +97,7 @@ fn rows(lines: &[String]) -> usize {
 /// The first findings, and the command that shows the others.
 fn abridge(texts: impl Iterator<Item = String>, command: &str) -> Vec<String> {
     let mut lines: Vec<_> = texts
-        .map(|text| format!("  {}", clip(&text, FINDING_LIMIT)))
+        .map(|text| format!("  {}", abbreviate(&text, FINDING_LIMIT)))
         .collect();
     if let Some(fitting) = (0..lines.len()).find(|last| rows(&lines[..=*last]) > FINDING_ROWS) {
         let others = lines.drain(fitting..).len();

@@ -116,8 +116,8 @@ pub use self::model::shared_map::SharedMap;
 pub use self::model::stamp::Stamp;
 pub use self::model::step::{Gate, InOutage, Promotion, Step, StepPhase, Work};
 pub use self::model::text::{
-    changed_lines, clip, clock_difference, earliest, excerpt, file_duration, human_duration,
-    innermost, is_host_and_port, join,
+    abbreviate, changed_lines, clip, clock_difference, earliest, excerpt, file_duration,
+    human_duration, innermost, is_host_and_port, join,
 };
 pub use self::model::version::{ClusterVersion, RulesVersion, UnknownVersion, Version};
 pub use self::model::watched_dns::{ValuesByType, WatchedDns};

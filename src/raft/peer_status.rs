@@ -537,12 +537,12 @@ impl Raft {
     pub fn has_storing_majority(&self) -> bool {
         let statuses = self.peers().statuses();
         let voters = statuses.voters().clone();
-        let stalled = voters.iter().filter(|id| !self.can_store(**id)).count();
         // A dead voter alone shows in other ways, and sooner.
-        let storing = voters
-            .iter()
-            .filter(|id| self.can_store(**id) && (**id == self.id() || statuses.answers(**id)));
-        stalled == 0 || storing.count() * 2 > voters.len()
+        if voters.iter().all(|id| self.can_store(*id)) {
+            return true;
+        }
+        let answering = (voters.iter()).filter(|id| **id == self.id() || statuses.answers(**id));
+        answering.filter(|id| self.can_store(**id)).count() * 2 > voters.len()
     }
 
     /// Whether a node's disk completes its syncs, as far as this node knows.

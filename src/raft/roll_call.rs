@@ -22,13 +22,9 @@ impl Raft {
     /// Fails unless these voters could elect a leader and commit.
     pub(super) async fn check_quorum(&self, voters: &BTreeSet<NodeId>) -> Result<(), MemberError> {
         let (all, needed) = (voters.len(), voters.len() / 2 + 1);
-        let ask = |id: &NodeId| {
-            let id = *id;
-            async move { (id, self.absence(id).await) }
-        };
         let mut asked = FuturesUnordered::new();
-        for id in voters {
-            asked.push(ask(id));
+        for &id in voters {
+            asked.push(async move { (id, self.absence(id).await) });
         }
         let (mut present, mut absences) = (vec![], vec![]);
         while let Some((id, absence)) = asked.next().await {

@@ -9,7 +9,7 @@ use super::vantage::{OwnProbes, Vantage};
 use super::wording::{Readiness, reason};
 use quorate_core::{
     Availability, Condition, Finding, Region, RegionName, ServiceName, ServiceState, State, Switch,
-    Verdict, clip,
+    Verdict, abbreviate,
 };
 
 const DAY: Duration = Duration::from_hours(24);
@@ -120,12 +120,7 @@ fn note(findings: &[Finding], condition: Condition) -> String {
     let own = findings
         .iter()
         .find(|finding| finding.condition == condition && finding.explained_by.is_none());
-    let note = own.map(reason).unwrap_or_default();
-    if note.chars().count() > NOTE_LIMIT {
-        clip(&note, NOTE_LIMIT - 1) + "…"
-    } else {
-        note
-    }
+    abbreviate(&own.map(reason).unwrap_or_default(), NOTE_LIMIT)
 }
 
 /// `a`, `a and b`, or `a and 2 more`.

@@ -102,6 +102,15 @@ pub fn clip(text: &str, length: usize) -> String {
     text.chars().take(length).collect()
 }
 
+/// At most `length` characters, of which the last shows that the rest is left out.
+pub fn abbreviate(text: &str, length: usize) -> String {
+    if text.chars().count() > length {
+        clip(text, length.saturating_sub(1)) + "…"
+    } else {
+        text.to_owned()
+    }
+}
+
 /// The lines that a file lost and got: `-fall = 3, +fall = 2`. It does not mention lines that only moved.
 pub fn changed_lines(old: &str, new: &str) -> String {
     let lost = missing_lines(old, new)
