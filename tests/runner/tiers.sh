@@ -57,8 +57,8 @@ choose_tests() {
     esac > "$chosen"
 
     if [[ $mode == changed ]]; then
-        echo "== $(changed_files | tr -cd '\0' | wc -c) files differ from $since. The first tier and the slow tests that they can affect" \
-            "are $(wc -l < "$affected") tests, of which $(wc -l < "$chosen") have not passed yet" >&2
+        echo "== files changed since $since: $(changed_files | tr -cd '\0' | wc -c). Tests of the first tier, and slow ones that these" \
+            "can affect: $(wc -l < "$affected"). Not passed yet: $(wc -l < "$chosen")" >&2
     elif [[ ! -s $chosen ]]; then
         wrong_usage "no test is left. Those of the last tier need: tests/run.sh release ${parts[*]}"
     fi
@@ -97,9 +97,9 @@ run_together() {
 }
 
 summarise() {
-    echo
-    echo "the slowest tests; $logs/results has all:"
-    sort -k 2,2nr "$logs/results" | awk 'NR <= 10 { printf "%5d s  %s\n", $2, $4 }'
+    sort -k 2,2nr "$logs/results" | awk -v all="$logs/results" '
+        NR == 1 { print "\nthe slowest tests; " all " has all:" }
+        NR <= 10 { printf "%5d s  %s\n", $2, $4 }'
     echo
     awk '$1 == "FAILED" { print "FAILED", $4 }' "$logs/results"
     awk -v seconds="$SECONDS" '
