@@ -12,6 +12,7 @@ use tonic_health::server::HealthReporter;
 use tracing::{error, info};
 
 use super::Node;
+use quorate_api::findings;
 use quorate_api::grpc::{self, ClusterError, Retirement, STANDING_INTERVAL, Standing};
 use quorate_core::{LEASE, Services};
 
@@ -82,10 +83,9 @@ impl Node {
 
     /// Waits until this node has applied all that was committed before the call.
     pub(super) async fn confirm_state(&self) -> Result<(), ClusterError> {
-        let own_id = self.raft.id();
         // It will not catch up, and the caller should ask another node at once.
-        if !self.raft.can_store(own_id) && self.raft.has_storing_majority() {
-            return Err(self.unavailable(format!("node {own_id} cannot store"), None));
+        if !self.raft.can_store(self.raft.id()) && self.raft.has_storing_majority() {
+            return Err(self.unavailable(findings::what_is_missing(&self.membership()), None));
         }
         let index = self.read_index().await?;
         let applied = self.raft.wait_applied(index, CATCH_UP).await;
