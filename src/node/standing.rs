@@ -13,7 +13,7 @@ use tracing::{error, info};
 
 use super::Node;
 use quorate_api::findings;
-use quorate_api::grpc::{self, ClusterError, Retirement, STANDING_INTERVAL, Standing};
+use quorate_api::grpc::{self, Cluster, ClusterError, Retirement, STANDING_INTERVAL, Standing};
 use quorate_core::{LEASE, Services};
 
 /// How long a linearizable read may take to catch up.
