@@ -110,7 +110,7 @@ impl Contents {
     fn of(backup: &Backup) -> Self {
         let service = |(name, service): (&ServiceName, &ServiceState)| SavedService {
             service: name.clone(),
-            active_region: service.target().cloned(),
+            active_region: service.primary().cloned(),
             epoch: service.epoch().0,
         };
         Self {

@@ -85,14 +85,14 @@ pub use self::health::report::{
     Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, TROUBLES_LIMIT, ZONES_LIMIT,
     clean,
 };
-pub use self::health::timing::{ReportedSpell, SpellEnd, Timing};
+pub use self::health::timing::{ReportedStreak, StreakEnd, Timing};
 pub use self::health::verdict::{CurrentVerdict, Decided, Tally, Verdict};
 pub use self::health::warning::{WarningKind, Warnings};
 pub use self::incident::book::Incident;
 pub use self::incident::clock::Moment;
 pub use self::incident::impact::{Impact, Move, NameserverChange, Relapse};
 pub use self::incident::periods::Availability;
-pub use self::incident::waves::{Casualty, Wave};
+pub use self::incident::waves::{DeadTarget, Wave};
 pub use self::model::action::{ActionAnswer, ActionCall};
 pub use self::model::bounds::{Bounds, Number};
 pub use self::model::effect::{AnswerChange, Effect};

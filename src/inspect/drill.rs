@@ -179,7 +179,7 @@ impl Rehearsal<'_> {
             ));
         }
         DrillFinding::of_cluster(
-            match service.map(|service| (service.open(), service.target())) {
+            match service.map(|service| (service.open(), service.primary())) {
                 Some((Some(open), _)) => Finding::fail(
                     SWITCH,
                     format!("epoch {} is under way to {}", open.epoch, open.to),

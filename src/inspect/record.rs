@@ -233,7 +233,7 @@ impl RecordInspection<'_> {
 
     fn fence(&self, reading: &Reading) -> Finding {
         let place = self.inspector.fence_place(self.record);
-        let adopted = self.service.filter(|service| service.target().is_some());
+        let adopted = self.service.filter(|service| service.primary().is_some());
         match &reading.fence {
             FenceReading::Present(fence) if fence.cluster != *self.cluster => Finding::fail(
                 subject::FENCE,
@@ -292,7 +292,7 @@ impl RecordInspection<'_> {
             .map_or_else(|| "nothing".to_owned(), ToString::to_string);
         let writes_atomically = self.inspector.writes_atomically(self.record);
         // The rehearsal treats the active region as dead.
-        let active_and_found = service.target().zip(reading.rrset.as_ref());
+        let active_and_found = service.primary().zip(reading.rrset.as_ref());
         let has_dead_value =
             active_and_found.is_some_and(|(active, found)| service.has_value_of(active, found));
         let may_replace = has_dead_value

@@ -70,7 +70,7 @@ impl<L: Log> Leader<L> {
                 .records
                 .iter()
                 .any(|record| self.is_limited(record));
-            if is_limited && service.target().is_none() {
+            if is_limited && service.primary().is_none() {
                 let pause = ADOPTION_INTERVAL * (1 << (round / QUICK_ROUNDS).min(16));
                 pace.postpone_read_by(pause.min(service.config().policy.reconcile));
             } else {
@@ -136,7 +136,7 @@ impl<L: Log> Leader<L> {
             return Ok(());
         }
 
-        let cause = if service.target().is_none() {
+        let cause = if service.primary().is_none() {
             Cause::Adopt
         } else {
             Cause::Outside

@@ -134,7 +134,7 @@ impl<L: Log> Leader<L> {
             .is_given(&service.config().name, self.cue(service))
         {
             // The services of a large directory meet in a slot of reads, so their adoptions share commits and writes.
-            let wait = match service.target() {
+            let wait = match service.primary() {
                 None => time_between_sweeps(loops.services.len()),
                 Some(_) => Duration::ZERO,
             };

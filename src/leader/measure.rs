@@ -129,7 +129,7 @@ fn candidates(services: &Services) -> Vec<Candidate> {
     let mut candidates = vec![];
     for (name, service) in services {
         let Some(active) = service
-            .target()
+            .primary()
             .and_then(|active| service.config().region(active))
         else {
             continue;

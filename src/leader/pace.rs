@@ -275,7 +275,7 @@ impl<L: Log> Leader<L> {
     /// How long a service's records may stay unread.
     pub(super) fn read_interval(&self, service: &ServiceState) -> Duration {
         let usual = service.config().policy.reconcile;
-        if service.target().is_none() {
+        if service.primary().is_none() {
             // An operator probably waits for the adoption.
             return usual.min(ADOPTION_INTERVAL);
         }
@@ -309,5 +309,5 @@ impl<L: Log> Leader<L> {
 
 /// Whether the leader only reads the service's records, to find out which region they answer.
 pub(super) fn is_adopting(service: &ServiceState) -> bool {
-    service.config().has_records() && (service.target().is_none() || service.is_only_observed())
+    service.config().has_records() && (service.primary().is_none() || service.is_only_observed())
 }

@@ -54,7 +54,7 @@ fn reminder(state: &State, service: &ServiceState) -> Option<Reminder> {
     let away = state.log_time().since(service.away_since()?);
     Some(Reminder {
         service: service.config().name.clone(),
-        active: service.target()?.clone(),
+        active: service.primary()?.clone(),
         preferred: service.config().regions.first()?.name.clone(),
         weeks: away.as_secs() / WEEK.as_secs(),
     })

@@ -33,7 +33,7 @@ mod report_tracker;
 mod resolver;
 mod route;
 mod schedule;
-mod spells;
+mod streaks;
 mod tcp;
 mod tls;
 

@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use super::memory::Memory;
-use super::spells::Spells;
+use super::streaks::Streaks;
 use quorate_core::{
     ActionChecks, DnsOpinion, Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT,
-    Recent, RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, SpellEnd,
+    Recent, RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, StreakEnd,
     TROUBLES_LIMIT, Thresholds, Timing, Tolerance, Warnings, clean, millis,
 };
 
@@ -61,8 +61,8 @@ pub struct ReportTracker {
     expected: BTreeSet<u64>,
     is_urgent: bool,
     overdue: BTreeSet<EndpointId>,
-    /// The endpoints with a spell that the state may not know as it is.
-    with_spell_news: BTreeSet<EndpointId>,
+    /// The endpoints with a streak that the state may not know as it is.
+    with_streak_news: BTreeSet<EndpointId>,
     /// The results of the controls, and which peers are reached.
     self_check: SelfCheck,
     reported_self_check: Option<SelfCheck>,
@@ -102,7 +102,7 @@ struct EndpointRuns {
     rise: u32,
     tolerance: Option<Tolerance>,
     memory: Memory,
-    spells: Spells,
+    streaks: Streaks,
     /// The passes in a row since the node is blind, up to `rise`.
     blind_passes: u32,
     /// Whether enough failures have come since the last run of `rise` passes.
@@ -192,11 +192,11 @@ impl ReportTracker {
     /// over.
     pub fn set_blind(&mut self, reason: Option<String>, now: Instant) {
         if reason.is_some() != self.blind_reason.is_some() {
-            self.with_spell_news.extend(self.endpoints.keys());
+            self.with_streak_news.extend(self.endpoints.keys());
             for runs in self.endpoints.values_mut() {
                 runs.clear();
                 if reason.is_some() {
-                    runs.spells.end(SpellEnd::SightLost, now);
+                    runs.streaks.end(StreakEnd::SightLost, now);
                 }
             }
             self.sight_changed_at = Some(now);
@@ -323,15 +323,15 @@ impl ReportTracker {
                 fall: runs.fall,
                 rise: runs.rise,
             };
-            runs.spells.observe(&observation, started, thresholds);
+            runs.streaks.observe(&observation, started, thresholds);
             self.is_urgent |= runs.observe(observation, now);
         } else {
-            // A spell must not go on while its results do not count: its end would be late.
-            runs.spells.end(SpellEnd::SightLost, started);
+            // A streak must not go on while its results do not count: its end would be late.
+            runs.streaks.end(StreakEnd::SightLost, started);
             runs.observe_blind(&observation, now);
         }
-        if runs.spells.has_news() {
-            self.with_spell_news.insert(id);
+        if runs.streaks.has_news() {
+            self.with_streak_news.insert(id);
         }
     }
 
@@ -457,23 +457,23 @@ impl ReportTracker {
     pub fn timing(&mut self, report: &Report, process: u64, now: Instant) -> Option<Box<Timing>> {
         let is_full = report.base.is_none();
         let mut room = REPORT_LIMIT.saturating_sub(report.length());
-        let mut spells = vec![];
+        let mut streaks = vec![];
         if is_full {
-            self.with_spell_news.extend(self.endpoints.keys());
+            self.with_streak_news.extend(self.endpoints.keys());
         }
         debug_assert!(
             self.endpoints
                 .iter()
-                .all(|(id, runs)| !runs.spells.has_news() || self.with_spell_news.contains(id))
+                .all(|(id, runs)| !runs.streaks.has_news() || self.with_streak_news.contains(id))
         );
-        for id in &self.with_spell_news {
+        for id in &self.with_streak_news {
             let Some(runs) = self.endpoints.get_mut(id) else {
                 continue;
             };
             if is_full {
-                runs.spells.send_again();
+                runs.streaks.send_again();
             }
-            spells.extend(runs.spells.report(*id, report.seq, now, &mut room));
+            streaks.extend(runs.streaks.report(*id, report.seq, now, &mut room));
         }
 
         let since = self.sight_changed_at.or(self.timed_sight).unwrap_or(now);
@@ -482,18 +482,18 @@ impl ReportTracker {
             .blind_reason
             .is_none()
             .then(|| millis(now.saturating_duration_since(since)));
-        (is_full || has_other_sight || !spells.is_empty()).then(|| {
+        (is_full || has_other_sight || !streaks.is_empty()).then(|| {
             Box::new(Timing {
                 process,
                 seeing_for,
-                spells,
+                streaks,
             })
         })
     }
 
     /// The next report builds on this one without waiting for its answer. Ignored unless `seq` is in flight.
     ///
-    /// Spells are kept until the answer comes: a full report can replace runs that were lost, but not the end of a spell.
+    /// Streaks are kept until the answer comes: a full report can replace runs that were lost, but not the end of a streak.
     pub fn build_on(&mut self, seq: u64) {
         let Some(report) = self.in_flight.take_if(|report| report.seq == seq) else {
             return;
@@ -519,9 +519,9 @@ impl ReportTracker {
     pub fn on_accepted(&mut self, seq: u64) {
         self.build_on(seq);
         if self.expected.remove(&seq) {
-            self.with_spell_news.retain(|id| {
+            self.with_streak_news.retain(|id| {
                 let runs = self.endpoints.get_mut(id);
-                runs.is_some_and(|runs| runs.spells.confirm(seq))
+                runs.is_some_and(|runs| runs.streaks.confirm(seq))
             });
         }
     }

@@ -40,7 +40,7 @@ fn world(policy: &str) -> World {
 fn switch_manually(world: &mut World, to: &str) {
     let to: RegionName = to.parse().unwrap();
     let service = &world.state.services()["app"];
-    if service.target() == Some(&to) {
+    if service.primary() == Some(&to) {
         return;
     }
     let cause = Cause::Manual {

@@ -117,7 +117,7 @@ impl Facts {
         let small = |epoch: Epoch| u8::try_from(epoch.0).unwrap();
         let task = match service.open() {
             Some(open) if open.written.is_some() => None,
-            open => service.target().map(|to| Task {
+            open => service.primary().map(|to| Task {
                 epoch: small(service.epoch()),
                 to: traffic(to.as_str(), service.share().is_some()),
                 reconcile: open.is_none(),
@@ -131,7 +131,7 @@ impl Facts {
             authorised: service.open().map(|open| open.authorised.term),
             aborts: service.abort_target().is_ok(),
             target: service
-                .target()
+                .primary()
                 .map(|region| region_number(region.as_str())),
             written: written.map(|switch| {
                 (

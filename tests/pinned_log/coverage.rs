@@ -80,7 +80,7 @@ const ADDED_BY_V1: &[(&str, &str)] = &[
         "carries",
         "service.dns policy.spreads_overload check.Database",
     ),
-    // `t.f` are the spells of a report, `f.x` is the end of one, `i.h` is an inherited heartbeat, and `h.g` is its gap.
+    // `t.f` are the streaks of a report, `f.x` is the end of one, `i.h` is an inherited heartbeat, and `h.g` is its gap.
     (
         "carries",
         "Manual.is_outage reports.HighTtl Notices.Swept topic.Planned topic.Finding topic.NoWrites topic.Watchdog \

@@ -594,14 +594,14 @@ fn a_failing_endpoint_with_ever_other_dependencies_is_news_twice_a_minute() {
 }
 
 #[test]
-fn a_report_builds_on_an_unanswered_one_and_the_end_of_a_spell_outlasts_its_loss() {
+fn a_report_builds_on_an_unanswered_one_and_the_end_of_a_streak_outlasts_its_loss() {
     let mut node = Node::new(1);
     let send = |node: &mut Node| {
         let report = node.report();
         let timing = node.tracker.timing(&report, 1, node.now);
         node.tracker.build_on(report.seq);
-        let spells = timing.map(|timing| timing.spells).unwrap_or_default();
-        let ends: Vec<_> = spells.iter().map(|spell| spell.end.is_some()).collect();
+        let streaks = timing.map(|timing| timing.streaks).unwrap_or_default();
+        let ends: Vec<_> = streaks.iter().map(|streak| streak.end.is_some()).collect();
         (report.base, ends)
     };
     node.observe(0, "FFF");

@@ -387,7 +387,7 @@ impl AdminService for Admin {
         let look = |state: &State| {
             let current = state.services().get(&service);
             let back = current
-                .and_then(|current| current.abort_target().ok().or(current.target().cloned()));
+                .and_then(|current| current.abort_target().ok().or(current.primary().cloned()));
             let is_ordinary_switch = current.is_some_and(|current| {
                 current.running_rollout().is_none()
                     && current.open().or(current.pending()).is_some()

@@ -69,7 +69,7 @@ pub async fn drill(
         let from = state
             .services()
             .get(&service)
-            .and_then(|service| service.target().map(ToString::to_string));
+            .and_then(|service| service.primary().map(ToString::to_string));
         let checks = Rehearsal {
             state: &state,
             intent: &intent,
@@ -114,7 +114,7 @@ fn intent(state: &State, service: &ServiceName, to: Option<&RegionName>) -> Resu
     let intent = state
         .drill_intent(service, to)
         .ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
-    if current.target() == Some(&intent.to) {
+    if current.primary() == Some(&intent.to) {
         return Err(refused(current.refuse_target(&intent.to)));
     }
     Ok(intent)

@@ -182,7 +182,7 @@ fn impact(service: &ServiceName, impact: &Impact, now: Moment) -> v1::IncidentIm
 }
 
 fn casualties(wave: &Wave) -> Vec<v1::Casualty> {
-    let casualties = wave.casualties.iter().map(|it| v1::Casualty {
+    let casualties = wave.dead_targets.iter().map(|it| v1::Casualty {
         server: it.server.map(|address| address.to_string()),
         first_failure_at: time(it.failed),
         verdict_at: it.verdict.and_then(time),

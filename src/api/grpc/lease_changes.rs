@@ -19,7 +19,7 @@ pub(super) fn of_removal(service: &ServiceState, now: LogTime) -> Vec<ServiceCha
     }
 
     // The cluster does not know who asks for this lease.
-    if let Some(region) = service.target() {
+    if let Some(region) = service.primary() {
         let detail = format!("any jobs that need the lease of {name} stop in {region}");
         let hint = "first let them run without it, or under the lease of another service";
         changes.push(change(SUBJECT, None, detail, hint, true));
@@ -56,13 +56,16 @@ pub(super) fn of_revision(
             );
             changes.push(finding(detail, &way_out(service)));
         }
-        if service.target() == Some(region) {
+        if service.primary() == Some(region) {
             let detail = format!("any jobs that need the lease of {name} stop in {region}");
             changes.push(finding(detail, "switch to a region that stays first"));
         }
     }
 
-    let Some(primary) = service.target().filter(|primary| watched.contains(primary)) else {
+    let Some(primary) = service
+        .primary()
+        .filter(|primary| watched.contains(primary))
+    else {
         return changes;
     };
     if new.observe_only != old.observe_only {

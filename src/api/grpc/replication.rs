@@ -6,7 +6,7 @@ use quorate_proto::v1;
 
 /// The inactive regions of a service that have a table.
 pub fn inactive_tables(state: &State, service: &ServiceState) -> Vec<v1::Replication> {
-    let active = service.target();
+    let active = service.primary();
     let others = service
         .config()
         .regions
@@ -32,7 +32,7 @@ fn one(state: &State, service: &ServiceState, region: &Region) -> Option<v1::Rep
         region: region.name.to_string(),
         table: table.table.clone(),
         aws_region: table.region.clone(),
-        source_region: service.target().map(ToString::to_string),
+        source_region: service.primary().map(ToString::to_string),
         replica: gate(),
         lag: gate(),
         lag_ms: behind.bound.map(millis),

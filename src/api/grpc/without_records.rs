@@ -20,7 +20,7 @@ pub(super) fn changes(
 
     let mut changes = vec![];
     let first = new.first_intent_without_records().map(|intent| intent.to);
-    if !was_answered && let Some(region) = new.target().or(first.as_ref()) {
+    if !was_answered && let Some(region) = new.primary().or(first.as_ref()) {
         let detail = format!(
             "the nodes begin to answer that {region} is active; Quorate writes no record of {name}"
         );

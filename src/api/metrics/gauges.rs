@@ -187,7 +187,7 @@ fn placement_gauges(out: &mut Gauges, state: &State) {
                     flag(is_drained),
                 );
             }
-            if service.target() == Some(region) {
+            if service.primary() == Some(region) {
                 out.set("quorate_region_primary", &labels, 1.0);
             }
             if let Some(dropped) = service.placement().and_then(|it| it.dropped.get(region)) {
@@ -321,7 +321,7 @@ fn region_gauges(
                 1.0,
             );
         }
-        if region.dynamodb.is_some() && service.target() != Some(&region.name) {
+        if region.dynamodb.is_some() && service.primary() != Some(&region.name) {
             if has_leader && let Some(lag) = state.lag_bound(service, &region.name).bound {
                 out.set(
                     "quorate_replication_lag_seconds",

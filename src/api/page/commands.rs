@@ -72,7 +72,7 @@ pub(super) fn of_service(state: &State, service: &ServiceState) -> Vec<Command> 
     }
 
     let is_stranded = service
-        .target()
+        .primary()
         .is_some_and(|target| !service.is_live(target))
         && service.pending().is_none()
         && !service.is_only_observed();

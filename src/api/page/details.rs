@@ -65,7 +65,7 @@ impl ServicePart {
             ),
         };
         let failover = service
-            .target()
+            .primary()
             .filter(|_| is_protected)
             .and_then(|active| after_failover(active.as_str()));
 

@@ -104,7 +104,7 @@ impl State {
             lost_writes: LagBound::worst(of_table.into_iter().chain(of_gates)),
             ..self.evidence(service, rules)
         };
-        let from = service.target().cloned();
+        let from = service.primary().cloned();
         Ok(Switch {
             procedure: procedure.map(Box::new),
             ..Switch::new(
@@ -154,7 +154,7 @@ impl State {
             return Err(Refusal::Restored(changed_to.clone()));
         }
 
-        if let (Cause::Drain { .. }, Some(primary)) = (&intent.cause, service.target())
+        if let (Cause::Drain { .. }, Some(primary)) = (&intent.cause, service.primary())
             && !service.counts_as_drained(primary)
         {
             return Err(Refusal::Rule {
@@ -165,7 +165,7 @@ impl State {
 
         if intent.cause == Cause::Short
             && service
-                .target()
+                .primary()
                 .is_none_or(|it| !self.is_short(service, it))
         {
             return Err(Refusal::NotDue);
@@ -188,7 +188,7 @@ impl State {
             }
             _ => Placement::whole(to),
         };
-        let is_primary = service.target() == Some(to);
+        let is_primary = service.primary() == Some(to);
         let no_way_back = Refusal::NothingToGoBackTo(service.epoch());
         match destination {
             Destination::First | Destination::Other | Destination::Preferred if is_primary => {

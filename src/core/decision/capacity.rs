@@ -18,7 +18,7 @@ impl ServiceState {
     pub(crate) fn takes_over_in_part(&self, to: &RegionName, cause: &Cause) -> bool {
         let may_end_outage =
             cause.departure() == Some(Departure::Down) || cause.is_chosen_by_person();
-        let from = cause.leaving().or(self.target());
+        let from = cause.leaving().or(self.primary());
         // A failover from a live region is only a question, of a drill or of `explain`. It supposes that the whole region dies.
         let is_dead = |from: &RegionName| {
             self.is_wholly_down(from)
@@ -41,7 +41,7 @@ impl State {
             && cause.powers().subject == Subject::Joining
             && service.is_partly_up(region)
             && service
-                .target()
+                .primary()
                 .is_some_and(|primary| self.wanted_placement(service, primary).has(region))
     }
 
@@ -127,7 +127,7 @@ impl State {
             (all - lacking.count(), all)
         };
         let (ready, all) = count(to);
-        let (serving, of_present) = count(service.config().region(service.target()?)?);
+        let (serving, of_present) = count(service.config().region(service.primary()?)?);
         (ready * of_present < serving * all).then(|| Sentence::FewServers {
             region: to.name.clone(),
             ready,
@@ -143,7 +143,7 @@ impl State {
             service.addresses_to_drop_in_v0(region, self.log_time)
         };
         let mut changed: BTreeSet<_> = &wanted ^ service.dropped_in(&region.name);
-        if changed.is_empty() && service.placement().is_some_and(|it| it.is_stopgap) {
+        if changed.is_empty() && service.placement().is_some_and(|it| it.awaits_failover) {
             changed = wanted;
         }
 

@@ -128,7 +128,7 @@ impl State {
     /// `None` unless traffic or the lease would move to a drained region.
     fn drained(&self, service: &ServiceState, to: &Region, cause: &Cause) -> Option<RuleResult> {
         let (drain, why) = self.drain_behind(service, &to.name)?;
-        if service.target() == Some(&to.name) {
+        if service.primary() == Some(&to.name) {
             return None;
         }
 
@@ -161,7 +161,7 @@ impl State {
     }
 
     fn active_down(&self, service: &ServiceState, cause: &Cause) -> RuleResult {
-        let Some(active) = cause.leaving().or(service.target()) else {
+        let Some(active) = cause.leaving().or(service.primary()) else {
             return RuleResult::new(Rule::ActiveDown, false, Sentence::NotAdopted);
         };
         let latest = self.latest_results(service, active);
@@ -202,7 +202,7 @@ impl State {
         // To end an outage, it is enough that one address has been up.
         let in_part = if cause.ends_outage()
             && service
-                .target()
+                .primary()
                 .is_some_and(|it| service.is_wholly_down(it))
             || self.joins_in_part(service, &to.name, cause)
         {
@@ -233,7 +233,7 @@ impl State {
             recent.join_at(self.log_time, steady, up_since)
         } else {
             let down_since = service
-                .target()
+                .primary()
                 .and_then(|active| service.down_since(active));
             recent.failover_at(
                 self.log_time,
@@ -272,7 +272,7 @@ impl State {
         if windows.is_empty() {
             return RuleResult::new(Rule::Window, true, Sentence::NoWindows);
         }
-        if let Some(left) = cause.departure().and(cause.leaving().or(service.target()))
+        if let Some(left) = cause.departure().and(cause.leaving().or(service.primary()))
             && (service.is_drained(left) || service.serves_drained(left))
             && self.places_targets()
         {

@@ -98,16 +98,16 @@ impl State {
     ) -> Option<Intent> {
         let Some(to) = to else {
             // While the primary is down, nothing else matters as much.
-            let is_primary_live = service.target().is_some_and(|it| service.is_live(it));
+            let is_primary_live = service.primary().is_some_and(|it| service.is_live(it));
             let mut wanted = self.wanted_switches(service).into_iter();
             let wanted = wanted.find(|intent| is_primary_live || intent.cause.region().is_none());
             return wanted.or_else(|| self.drill_intent(&service.config().name, None));
         };
         let is_active_down = service
-            .target()
+            .primary()
             .is_some_and(|target| service.verdict(target) == Verdict::Down);
         if service.config().is_active_active() && !service.is_active(to) && !is_active_down {
-            return Some(service.next_intent(service.target()?, self.cause_to_join(service, to)));
+            return Some(service.next_intent(service.primary()?, self.cause_to_join(service, to)));
         }
         let cause = if service.prefers(to) && !is_active_down {
             Cause::Failback
@@ -126,7 +126,7 @@ impl ServiceState {
             Some(Departure::Down) => intent
                 .cause
                 .leaving()
-                .or(self.target())
+                .or(self.primary())
                 .and_then(|active| self.down_since(active)),
             // The state does not keep since when a region is degraded.
             Some(Departure::Degraded) => {

@@ -10,7 +10,7 @@ use crate::decision::evidence::LagBound;
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::{Intent, Switch};
-use crate::health::heartbeat_trail::{Downfall, Trail};
+use crate::health::heartbeat_trail::{RegionOutage, Trail};
 use crate::health::replication::{Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL};
 use crate::model::names::{LogTime, RegionName};
 use crate::model::service::Region;
@@ -64,7 +64,7 @@ impl State {
             trail: Trail::default(),
         };
         if self.dates_heartbeats() {
-            logged.follow(earlier, self.downfall(service, active, stamp));
+            logged.follow(earlier, self.region_outage(service, active, stamp));
         }
         if logged.known_lag().is_none() {
             logged.last_known = earlier.and_then(LoggedSample::known_lag);
@@ -72,10 +72,15 @@ impl State {
         Some(logged)
     }
 
-    fn downfall(&self, service: &ServiceState, region: &Region, now: Stamp) -> Option<Downfall> {
+    fn region_outage(
+        &self,
+        service: &ServiceState,
+        region: &Region,
+        now: Stamp,
+    ) -> Option<RegionOutage> {
         let verdict = service.down_since(&region.name)?;
         let [began_ago, dead_for] = self.outage_ages(service, region, now);
-        Some(Downfall {
+        Some(RegionOutage {
             verdict,
             confirmation: quickest_confirmation(service, &region.name),
             began_ago,
@@ -120,7 +125,7 @@ impl State {
             return Err(Sentence::NotReadInTerm);
         }
         if let Some(active) = service
-            .target()
+            .primary()
             .filter(|active| **active != logged.sample.through)
         {
             return Err(Sentence::NotReadSince(active.clone()));
@@ -214,7 +219,7 @@ impl State {
     pub(crate) fn lost_writes(&self, service: &ServiceState, intent: &Intent) -> Option<LagBound> {
         let has_table = service.config().region(&intent.to)?.dynamodb.is_some();
         let changes_region =
-            intent.cause.powers().has_gates && service.target() != Some(&intent.to);
+            intent.cause.powers().has_gates && service.primary() != Some(&intent.to);
         (has_table && changes_region).then(|| self.lag_bound(service, &intent.to))
     }
 
@@ -256,7 +261,7 @@ impl State {
         }
         let policy = &service.config().policy;
         let down_since = service
-            .target()
+            .primary()
             .and_then(|active| service.down_since(active));
         if gate.is_accepted_unknown(policy) {
             gate.overridden = true;
@@ -362,7 +367,7 @@ impl ServiceState {
             .filter(|switch| switch.from.as_ref() != Some(&switch.to))
             .find_map(Switch::took_effect);
         let is_current = last_move.is_none_or(|last| last.index < logged.stamp.index);
-        (is_current && self.target() == Some(&logged.sample.through)).then_some(logged)
+        (is_current && self.primary() == Some(&logged.sample.through)).then_some(logged)
     }
 
     /// The longest time from the first failure of a region to its verdict.

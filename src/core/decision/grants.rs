@@ -181,7 +181,7 @@ impl ServiceState {
     }
 
     pub(crate) fn suspend_leases(&mut self, now: LogTime) {
-        let stopped = self.jobs_stopped_at(now, self.target());
+        let stopped = self.jobs_stopped_at(now, self.primary());
         self.leases.suspend(stopped, now);
     }
 

@@ -53,7 +53,7 @@ impl State {
         &self,
         service: &ServiceState,
     ) -> Option<Result<Intent, LeftToPerson>> {
-        let active = service.target()?;
+        let active = service.primary()?;
         let answered = service.regions_set_by_others();
         let first = *answered.first()?;
         if service.pending().is_some() {
@@ -121,7 +121,7 @@ impl ServiceState {
     fn regions_set_by_others(&self) -> Vec<&RegionName> {
         // Who gives all traffic back to the active region ends the rollout.
         let is_other_placement = |region: &&RegionName| {
-            self.target() != Some(*region)
+            self.primary() != Some(*region)
                 || !self.dropped_in(region).is_empty()
                 || self.share().is_some() && self.verdict(region) == Verdict::Up
         };

@@ -27,9 +27,16 @@ pub struct Placement {
     /// The addresses that the records leave out: dead, degraded or drained ones. No region has an empty entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dropped: BTreeMap<RegionName, BTreeSet<IpAddr>>,
-    /// The primary serves from its live servers only until it can fail over. So the others still count in its verdict.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_stopgap: bool,
+    /// Whether the primary serves from its live servers only until it can fail over.
+    ///
+    /// eu needs two servers, eu2 dies, and a gate holds the failover. DNS gets eu1 alone.
+    /// eu2 still counts in the verdict on eu, so the failover follows.
+    #[serde(
+        rename = "is_stopgap",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub awaits_failover: bool,
 }
 
 /// The part of the traffic that a region gets beside the active one.
@@ -48,7 +55,7 @@ impl Placement {
             share: None,
             beside: BTreeSet::new(),
             dropped: BTreeMap::new(),
-            is_stopgap: false,
+            awaits_failover: false,
         }
     }
 
@@ -79,7 +86,7 @@ impl Placement {
 
     /// The addresses whose failures do not count against their region.
     pub fn excused_in(&self, region: &RegionName) -> &BTreeSet<IpAddr> {
-        if self.is_stopgap && *region == self.primary {
+        if self.awaits_failover && *region == self.primary {
             &NO_ADDRESSES
         } else {
             self.dropped_in(region)
@@ -118,7 +125,7 @@ impl Placement {
                 fitted.set_dropped(&region.name, region.spared(&dropped));
             }
         }
-        fitted.is_stopgap &= !fitted.dropped_in(&fitted.primary).is_empty();
+        fitted.awaits_failover &= !fitted.dropped_in(&fitted.primary).is_empty();
         fitted
     }
 

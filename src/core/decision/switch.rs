@@ -56,9 +56,13 @@ pub struct Switch {
     /// The addresses that the records leave out: dead, degraded or drained ones. No region has an empty entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dropped: BTreeMap<RegionName, BTreeSet<IpAddr>>,
-    /// See [`Placement::is_stopgap`].
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_stopgap: bool,
+    /// See [`Placement::awaits_failover`].
+    #[serde(
+        rename = "is_stopgap",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub awaits_failover: bool,
     pub cause: Cause,
     /// When the state authorised it.
     pub authorised: Stamp,
@@ -139,7 +143,7 @@ impl Switch {
             share: to.share,
             beside: to.beside,
             dropped: to.dropped,
-            is_stopgap: to.is_stopgap,
+            awaits_failover: to.awaits_failover,
             cause,
             authorised,
             written: None,
@@ -221,7 +225,7 @@ impl Switch {
             share: self.share.clone(),
             beside: self.beside.clone(),
             dropped: self.dropped.clone(),
-            is_stopgap: self.is_stopgap,
+            awaits_failover: self.awaits_failover,
         }
     }
 

@@ -155,7 +155,7 @@ impl ServiceState {
             return Err(StepRefusal::Promoted(self.config().name.clone()).into());
         }
         // Traffic has not moved yet.
-        if let (Some(pending), Some(primary)) = (self.pending(), self.target()) {
+        if let (Some(pending), Some(primary)) = (self.pending(), self.primary()) {
             return match pending.cause {
                 // An abort that is sent twice must not call itself off.
                 Cause::Abort { .. } => Err(Refusal::NothingToGoBackTo(pending.epoch)),
@@ -167,7 +167,7 @@ impl ServiceState {
         } else if self.open().is_some() {
             let origin = self.delivery.origin().map(|origin| &origin.primary);
             let origin = origin
-                .filter(|origin| self.delivery.may_be_aborted() && self.target() != Some(origin));
+                .filter(|origin| self.delivery.may_be_aborted() && self.primary() != Some(origin));
             (Retreat::Abort, origin)
         } else {
             return Err(Refusal::NothingToAbort(self.epoch()));
@@ -215,7 +215,7 @@ impl ServiceState {
     /// Whether the region that had the traffic before the open switch is up.
     fn is_origin_up(&self) -> bool {
         self.delivery.origin().is_some_and(|origin| {
-            self.target() != Some(&origin.primary) && self.verdict(&origin.primary) == Verdict::Up
+            self.primary() != Some(&origin.primary) && self.verdict(&origin.primary) == Verdict::Up
         })
     }
 }
@@ -285,7 +285,7 @@ impl State {
 
         let (before, after) = (held.dropped_in(name), service.dropped_in(name));
         !held.has(name)
-            || held.is_stopgap && before == after
+            || held.awaits_failover && before == after
             || after.difference(before).any(should_leave)
             || before.difference(after).any(should_return)
     }
@@ -318,6 +318,6 @@ impl State {
             Way::To(region) => self.placement_on(service, &region, &Cause::Withdraw),
         });
         // The records may still hold the region from before an earlier switch, and only steps lead back there.
-        back.filter(|it| !service.config().has_steps() || service.target() == Some(&it.primary))
+        back.filter(|it| !service.config().has_steps() || service.primary() == Some(&it.primary))
     }
 }

@@ -16,7 +16,7 @@ impl ServiceState {
         if self.is_unconfirmed() && !self.config().has_records() {
             return None;
         }
-        self.target()
+        self.primary()
     }
 
     /// The first decision, if the service has no records and needs one.

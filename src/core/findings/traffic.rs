@@ -49,7 +49,7 @@ impl Survey<'_> {
             let finding =
                 finding("ALL regions are down, so no switch can help: repair one of them");
             let cause = service
-                .target()
+                .primary()
                 .and_then(|it| state.cause_of_failure(service, it));
             return Some(
                 finding

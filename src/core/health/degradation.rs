@@ -212,7 +212,7 @@ impl State {
 
     /// The rule `active-degraded`.
     pub(crate) fn active_degraded(&self, service: &ServiceState, cause: &Cause) -> RuleResult {
-        let Some(active) = cause.leaving().or(service.target()) else {
+        let Some(active) = cause.leaving().or(service.primary()) else {
             return RuleResult::new(Rule::ActiveDegraded, false, Sentence::NotAdopted);
         };
         match self.excess(service, active) {
@@ -272,7 +272,7 @@ impl State {
                 is_held.then(|| refuse(Sentence::Unreliable(name(), tolerance.among)))
             }
             // The policy would undo such a switch at once.
-            Cause::Manual { .. } if service.target() != Some(&to.name) => {
+            Cause::Manual { .. } if service.primary() != Some(&to.name) => {
                 let tally = self.excess(service, &to.name)?;
                 let is_held = tally.verdict() == Verdict::Down && service.is_live(&to.name);
                 is_held.then(|| refuse(Sentence::SitesDegraded(name(), tally)))
@@ -283,7 +283,7 @@ impl State {
 
     /// Whether a quorum has seen no good check of the active region in a whole window.
     fn is_wholly_dead(&self, service: &ServiceState, tolerance: Tolerance) -> bool {
-        service.target().is_some_and(|active| {
+        service.primary().is_some_and(|active| {
             let tally = self.tally_bad(service, active, |run| {
                 u32::from(run.recent.bad) >= tolerance.among
             });

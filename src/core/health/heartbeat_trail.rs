@@ -37,7 +37,7 @@ pub struct ArrivedHeartbeat {
 
 /// What the probes say of an active region that is down.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Downfall {
+pub(crate) struct RegionOutage {
     pub verdict: LogTime,
     /// The least time from a first failure to a verdict.
     pub confirmation: Duration,
@@ -126,7 +126,7 @@ impl Trail {
         stamp: Stamp,
         heartbeat: ArrivedHeartbeat,
         failing: Option<LogTime>,
-        downfall: Option<Downfall>,
+        region_outage: Option<RegionOutage>,
     ) {
         let ArrivedHeartbeat { term, at, gap } = heartbeat;
         // A later heartbeat shows that the table had recovered.
@@ -157,14 +157,14 @@ impl Trail {
 
         let now = stamp.at.after(gap);
         // Without a quorum nobody writes heartbeats, but the nodes go on probing.
-        let died = downfall.and_then(|it| it.dead_for).map(|ago| {
+        let died = region_outage.and_then(|it| it.dead_for).map(|ago| {
             // A wrong time of day must not take back what a predecessor has measured.
             let predecessor = author.filter(|author| author.term < stamp.term);
             let measured = predecessor.map_or(at, |it| it.at.max(at));
             now.before(ago).max(measured).after(IN_FLIGHT)
         });
         let failing = failing.map(|since| earliest(since.after(gap), [logged, died]));
-        let down = downfall.map(|it| {
+        let down = region_outage.map(|it| {
             let began = it
                 .began_ago
                 .map(|ago| now.before(ago).after(it.confirmation).max(it.verdict));

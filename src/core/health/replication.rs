@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::health::heartbeat_trail::{ArrivedHeartbeat, Downfall, Timeline, Trail};
+use crate::health::heartbeat_trail::{ArrivedHeartbeat, RegionOutage, Timeline, Trail};
 use crate::model::names::{LogTime, NodeId, RegionName, ServiceName};
 use crate::model::stamp::Stamp;
 use crate::model::text::file_duration;
@@ -188,7 +188,7 @@ impl Lag {
 
 impl LoggedSample {
     /// Continues the trail of the sample before.
-    pub(crate) fn follow(&mut self, earlier: Option<&Self>, downfall: Option<Downfall>) {
+    pub(crate) fn follow(&mut self, earlier: Option<&Self>, region_outage: Option<RegionOutage>) {
         let Self { trail, stamp, .. } = self;
         if let Some(earlier) = earlier {
             trail.clone_from(&earlier.trail);
@@ -205,10 +205,10 @@ impl LoggedSample {
                     at: seen,
                     gap: Some(Duration::ZERO),
                 };
-                trail.date(*stamp, own, failing, downfall);
+                trail.date(*stamp, own, failing, region_outage);
             }
             Lag::Inherited { heartbeat, failing } => {
-                trail.date(*stamp, heartbeat, failing, downfall)
+                trail.date(*stamp, heartbeat, failing, region_outage)
             }
         }
     }

@@ -32,7 +32,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::health::lapses::{Recent, Tolerance};
-use crate::health::timing::{ReportedSpell, Timing};
+use crate::health::timing::{ReportedStreak, Timing};
 use crate::health::warning::Warnings;
 use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName};
 use crate::model::service::{Check, Probe};
@@ -455,9 +455,9 @@ impl Report {
             return None;
         }
         if let Some(timing) = &mut self.timing {
-            timing.spells.truncate(ENDPOINTS_LIMIT);
-            for spell in &mut timing.spells {
-                spell.reason = cut(&spell.reason, REASON_LIMIT);
+            timing.streaks.truncate(ENDPOINTS_LIMIT);
+            for streak in &mut timing.streaks {
+                streak.reason = cut(&streak.reason, REASON_LIMIT);
             }
         }
         self.blind = self.blind.map(|reason| clip(&reason, BLIND_LIMIT));
@@ -524,11 +524,11 @@ impl Report {
         Some(self)
     }
 
-    /// About how many bytes its runs and spells take.
+    /// About how many bytes its runs and streaks take.
     pub fn length(&self) -> usize {
-        let spells = self.timing.iter().flat_map(|timing| &timing.spells);
+        let streaks = self.timing.iter().flat_map(|timing| &timing.streaks);
         let of_runs = self.runs.iter().map(Run::length);
-        of_runs.chain(spells.map(ReportedSpell::length)).sum()
+        of_runs.chain(streaks.map(ReportedStreak::length)).sum()
     }
 
     /// Whether the node has no run beside those that it names.

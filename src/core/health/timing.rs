@@ -15,29 +15,29 @@ pub struct Timing {
     pub seeing_for: Option<u64>,
     /// Those that have begun or ended since the last accepted report. A full report also has those that go on.
     #[serde(rename = "f", default, skip_serializing_if = "Vec::is_empty")]
-    pub spells: Vec<ReportedSpell>,
+    pub streaks: Vec<ReportedStreak>,
 }
 
 /// A time in which an endpoint was down for one node: from the first of `fall` failures to the first of `rise` passes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportedSpell {
+pub struct ReportedStreak {
     #[serde(rename = "e")]
     pub endpoint: EndpointId,
-    /// Counts the endpoint's spells in this process.
+    /// Counts the endpoint's streaks in this process.
     #[serde(rename = "k")]
     pub number: u32,
     #[serde(rename = "b")]
     pub began_ago: u64,
     /// How it ended, and how long ago.
     #[serde(rename = "x", default, skip_serializing_if = "Option::is_none")]
-    pub end: Option<(SpellEnd, u64)>,
-    /// Why the probe failed, if the spell ended before a run could say so.
+    pub end: Option<(StreakEnd, u64)>,
+    /// Why the probe failed, if the streak ended before a run could say so.
     #[serde(rename = "r", default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SpellEnd {
+pub enum StreakEnd {
     #[serde(rename = "p")]
     Passed,
     /// The node became blind, or stopped. The endpoint may still be down.
@@ -45,7 +45,7 @@ pub enum SpellEnd {
     SightLost,
 }
 
-impl ReportedSpell {
+impl ReportedStreak {
     /// About how many bytes it takes in a report.
     pub fn length(&self) -> usize {
         32 + self.reason.len()

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::health::timing::SpellEnd;
+use crate::health::timing::StreakEnd;
 use crate::health::verdict::{Tally, Verdict};
 use crate::incident::book::{Incidents, SAME_OUTAGE};
-use crate::incident::casualties::Scene;
 use crate::incident::clock::Moment;
+use crate::incident::dead_targets::Scene;
 use crate::incident::impact::Impact;
 use crate::incident::outages::{Count, Outages};
 use crate::incident::spans::{ENDLESS, Spans};
@@ -65,7 +65,7 @@ impl State {
                     from,
                     now,
                 };
-                scene.note_casualties(impact);
+                scene.note_dead_targets(impact);
             }
             self.note_holding_rule(impact, service, region);
             impact.follow_switches(service, region, &book.clock, self.log_time);
@@ -91,7 +91,7 @@ impl State {
         let track = book.tracks.get_mut(&config.name)?;
         let caches = book.caches.get_mut(&config.name)?;
 
-        // A node reports a spell only after `fall` failures.
+        // A node reports a streak only after `fall` failures.
         let detection = config
             .regions
             .iter()
@@ -134,13 +134,13 @@ impl State {
             now,
         };
 
-        for spell in track
+        for streak in track
             .ledgers
             .values_mut()
-            .flat_map(|ledger| &mut ledger.spells)
+            .flat_map(|ledger| &mut ledger.streaks)
         {
-            if !self.endpoints.contains_key(&spell.endpoint) {
-                spell.end.get_or_insert((SpellEnd::SightLost, now));
+            if !self.endpoints.contains_key(&streak.endpoint) {
+                streak.end.get_or_insert((StreakEnd::SightLost, now));
             }
         }
         let mut outages = BTreeMap::new();
@@ -185,15 +185,15 @@ impl State {
             .max(ledger.closed);
         let began = first.map_or(verdict.elapsed.max(earliest), |first| first.start);
         let mut impact = self.new_impact(book, service, region, now.moved_to(began), now);
-        let mut spells = ledger
-            .spells
+        let mut streaks = ledger
+            .streaks
             .iter()
-            .filter(|spell| spell.counts && spell.began >= began);
-        let of_spell = spells
-            .find(|spell| !spell.reason.is_empty())
-            .map(|spell| spell.reason.to_string());
+            .filter(|streak| streak.counts && streak.began >= began);
+        let of_streak = streaks
+            .find(|streak| !streak.reason.is_empty())
+            .map(|streak| streak.reason.to_string());
         let servers = outages.servers_in(&(began..ENDLESS));
-        let cause = of_spell
+        let cause = of_streak
             .or_else(|| self.cause_of_server_failure(service, region, &servers))
             .or_else(|| self.cause_of_failure(service, region));
         impact.reason = cause.unwrap_or(impact.reason);
@@ -265,10 +265,10 @@ impl State {
                 impact.is_worked_around = !outages.still_dead.is_disjoint(&waves.servers);
                 // If each site saw another server fail, the region was down although nothing was dead for a quorum.
                 if end.is_none()
-                    && let Some(spell) = &outages.just_mended
+                    && let Some(streak) = &outages.just_mended
                 {
                     let earliest = impact.verdict.before(service.detection_time(region));
-                    impact.date_by(spell, earliest.elapsed.max(waves.since));
+                    impact.date_by(streak, earliest.elapsed.max(waves.since));
                 }
             }
             impact.ended = end

@@ -8,10 +8,10 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 use crate::health::opinion::Opinion;
-use crate::health::timing::SpellEnd;
+use crate::health::timing::StreakEnd;
 use crate::health::verdict::{Tally, Verdict};
 use crate::incident::spans::{ENDLESS, Spans};
-use crate::incident::witnesses::{Spell, Tested, Witness, Witnesses};
+use crate::incident::witnesses::{Streak, Tested, Witness, Witnesses};
 use crate::model::names::{NodeId, Site, millis};
 use crate::model::service::{Policy, Quorum, Region};
 
@@ -20,7 +20,7 @@ use crate::model::service::{Policy, Quorum, Region};
 pub(super) struct ProbeTimes {
     /// For one result.
     pub result: u64,
-    /// To notice that a spell has begun.
+    /// To notice that a streak has begun.
     pub fall: u64,
     /// To notice that it has ended.
     pub rise: u64,
@@ -46,18 +46,18 @@ impl ProbeTimes {
 }
 
 /// All that the nodes have said about one target.
-pub(super) struct Testimony<'a> {
+pub(super) struct TargetReports<'a> {
     pub witnesses: &'a Witnesses,
     /// The other witnesses were removed from the cluster.
     pub voters: &'a BTreeMap<NodeId, Site>,
     /// Those of the target's probes.
-    pub spells: Vec<&'a Spell>,
+    pub streaks: Vec<&'a Streak>,
     /// `None` for what takes down the whole region.
     pub server: Option<IpAddr>,
     pub spare_probes: usize,
     pub quorum: Quorum,
     pub times: ProbeTimes,
-    /// When the verdict showed that it lived, whatever the spells say.
+    /// When the verdict showed that it lived, whatever the streaks say.
     pub alive: &'a Spans,
     /// When it was dead by the last count.
     pub counted: &'a Spans,
@@ -65,14 +65,14 @@ pub(super) struct Testimony<'a> {
     pub is_still_failing: bool,
 }
 
-/// One node's part of a testimony.
+/// One node's part of the reports.
 struct Account<'a> {
     site: &'a Site,
     /// When it was a voter, as far as its reports show.
     voting: Range<u64>,
     watching: Vec<Range<u64>>,
     /// Each with the time in which its endpoint surely failed.
-    spells: Vec<(&'a Spell, Range<u64>)>,
+    streaks: Vec<(&'a Streak, Range<u64>)>,
 }
 
 /// The probes that fail together at one node.
@@ -91,7 +91,7 @@ impl Failures {
     }
 }
 
-impl Testimony<'_> {
+impl TargetReports<'_> {
     /// When it was dead from `from` on.
     pub fn deaths(&self, from: u64, was_dead: bool) -> Spans {
         let accounts = self.accounts();
@@ -112,10 +112,10 @@ impl Testimony<'_> {
             } else if verdict == Verdict::Down && died.is_none() {
                 // One site may have failed for days. That becomes no outage when the others stop probing.
                 let beginnings = self
-                    .spells
+                    .streaks
                     .iter()
-                    .filter(|spell| spell.counts)
-                    .map(|spell| spell.began);
+                    .filter(|streak| streak.counts)
+                    .map(|streak| streak.began);
                 if of_all == Verdict::Down || beginnings.clone().any(|began| began == at) {
                     let together =
                         beginnings.filter(|began| began.saturating_add(self.times.result) >= at);
@@ -145,27 +145,28 @@ impl Testimony<'_> {
 
     /// The latest failures are never sure. That alone must not leave the count to the sites that have long seen it up.
     fn awaits_report(&self, at: u64) -> bool {
-        let is_unsure =
-            |spell: &&Spell| spell.counts && spell.end.is_none() && self.failing(spell).end <= at;
+        let is_unsure = |streak: &&Streak| {
+            streak.counts && streak.end.is_none() && self.failing(streak).end <= at
+        };
         self.is_still_failing
-            && self.spells.iter().any(is_unsure)
-            && !self.spells.iter().any(|it| self.has_just_passed(it, at))
+            && self.streaks.iter().any(is_unsure)
+            && !self.streaks.iter().any(|it| self.has_just_passed(it, at))
     }
 
-    fn has_just_passed(&self, spell: &Spell, at: u64) -> bool {
-        matches!(spell.end, Some((SpellEnd::Passed, end)) if end <= at && at - end < self.times.rise)
+    fn has_just_passed(&self, streak: &Streak, at: u64) -> bool {
+        matches!(streak.end, Some((StreakEnd::Passed, end)) if end <= at && at - end < self.times.rise)
     }
 
     /// The times at which an opinion may change, the earliest first.
     fn changes(&self, from: u64) -> Vec<u64> {
-        let failing = self.spells.iter().map(|spell| self.failing(spell));
+        let failing = self.streaks.iter().map(|streak| self.failing(streak));
         let watching = self
             .witnesses
             .values()
             .flat_map(|witness| self.watching(witness));
         let spans = failing.chain(watching).chain(self.alive.iter());
-        // A spell that was lost from sight ends later than its sure failures.
-        let ends = self.spells.iter().filter_map(|spell| spell.end);
+        // A streak that was lost from sight ends later than its sure failures.
+        let ends = self.streaks.iter().filter_map(|streak| streak.end);
         let departures = self.witnesses.keys().filter_map(|id| self.departure(*id));
         let mut times: Vec<_> = spans
             .flat_map(|span| [span.start, span.end])
@@ -182,12 +183,12 @@ impl Testimony<'_> {
     fn accounts(&self) -> Vec<Account<'_>> {
         let mut accounts = Vec::with_capacity(self.witnesses.len());
         for (node, witness) in self.witnesses {
-            let own = self.spells.iter().filter(|spell| spell.node == *node);
+            let own = self.streaks.iter().filter(|streak| streak.node == *node);
             accounts.push(Account {
                 site: &witness.site,
                 voting: witness.joined..self.departure(*node).unwrap_or(ENDLESS),
                 watching: self.watching(witness).collect(),
-                spells: own.map(|spell| (*spell, self.failing(spell))).collect(),
+                streaks: own.map(|streak| (*streak, self.failing(streak))).collect(),
             });
         }
         accounts.sort_unstable_by_key(|account| account.site);
@@ -198,14 +199,14 @@ impl Testimony<'_> {
         let mut certain = Failures::default();
         let mut possible = Failures::default();
         let mut has_just_passed = false;
-        for (spell, failing) in &account.spells {
-            if spell.counts && failing.contains(&at) {
-                certain.add(spell.tested);
+        for (streak, failing) in &account.streaks {
+            if streak.counts && failing.contains(&at) {
+                certain.add(streak.tested);
             }
-            if spell.began <= at && spell.end.is_none_or(|(_, end)| at < end) {
-                possible.add(spell.tested);
+            if streak.began <= at && streak.end.is_none_or(|(_, end)| at < end) {
+                possible.add(streak.tested);
             }
-            has_just_passed |= self.has_just_passed(spell, at);
+            has_just_passed |= self.has_just_passed(streak, at);
         }
 
         if self.are_fatal(&certain) {
@@ -229,18 +230,18 @@ impl Testimony<'_> {
         }
     }
 
-    /// When the endpoint surely failed. The passes that end a spell may have begun shortly before the node was last heard.
-    fn failing(&self, spell: &Spell) -> Range<u64> {
-        let heard = match spell.end {
-            Some((SpellEnd::Passed, end)) => return spell.began..end,
-            Some((SpellEnd::SightLost, end)) => end,
+    /// When the endpoint surely failed. The passes that end a streak may have begun shortly before the node was last heard.
+    fn failing(&self, streak: &Streak) -> Range<u64> {
+        let heard = match streak.end {
+            Some((StreakEnd::Passed, end)) => return streak.began..end,
+            Some((StreakEnd::SightLost, end)) => end,
             None => self
                 .witnesses
-                .get(&spell.node)
+                .get(&streak.node)
                 .map_or(0, |witness| witness.heard),
         };
-        let noticed = spell.began.saturating_add(self.times.result);
-        spell.began..heard.saturating_sub(self.times.rise).max(noticed)
+        let noticed = streak.began.saturating_add(self.times.result);
+        streak.began..heard.saturating_sub(self.times.rise).max(noticed)
     }
 
     /// When the node would have noticed an outage. At both ends of its sight, it may have seen too few of the failures.
@@ -258,8 +259,8 @@ mod tests {
     use super::*;
     use crate::model::names::EndpointId;
 
-    fn spell(node: NodeId, end: Option<(SpellEnd, u64)>) -> Spell {
-        Spell {
+    fn streak(node: NodeId, end: Option<(StreakEnd, u64)>) -> Streak {
+        Streak {
             node,
             process: 1,
             endpoint: EndpointId(1),
@@ -291,16 +292,16 @@ mod tests {
 
     fn last_death(
         heard: &[u64],
-        spells: &[Spell],
+        streaks: &[Streak],
         quorum: Quorum,
         is_still_failing: bool,
     ) -> Option<Range<u64>> {
         let witnesses = witnesses(heard);
         let voters = witnesses.iter().map(|(id, it)| (*id, it.site.clone()));
-        let testimony = Testimony {
+        let reports = TargetReports {
             witnesses: &witnesses,
             voters: &voters.collect(),
-            spells: spells.iter().collect(),
+            streaks: streaks.iter().collect(),
             server: None,
             spare_probes: 0,
             quorum,
@@ -313,30 +314,30 @@ mod tests {
             counted: &Spans::default(),
             is_still_failing,
         };
-        testimony.deaths(0, false).last()
+        reports.deaths(0, false).last()
     }
 
     #[test]
     fn a_death_ends_with_its_removed_probe_however_long_the_node_watches() {
-        let spells = [spell(1, Some((SpellEnd::SightLost, 40_000)))];
+        let streaks = [streak(1, Some((StreakEnd::SightLost, 40_000)))];
         for heard in [50_000, 90_000] {
-            let death = last_death(&[heard], &spells, Quorum::Majority, false);
+            let death = last_death(&[heard], &streaks, Quorum::Majority, false);
             assert_eq!(death, Some(10_000..40_000));
         }
     }
 
     #[test]
     fn a_death_lasts_while_sites_disagree_whichever_has_reported_last() {
-        let passed = Some((SpellEnd::Passed, 20_000));
-        let one_fails = [spell(1, None), spell(2, passed), spell(3, passed)];
-        let two_fail = [spell(1, None), spell(2, None), spell(3, passed)];
-        for (spells, quorum) in [(one_fails, Quorum::All), (two_fail, Quorum::Majority)] {
+        let passed = Some((StreakEnd::Passed, 20_000));
+        let one_fails = [streak(1, None), streak(2, passed), streak(3, passed)];
+        let two_fail = [streak(1, None), streak(2, None), streak(3, passed)];
+        for (streaks, quorum) in [(one_fails, Quorum::All), (two_fail, Quorum::Majority)] {
             for heard in [
                 [60_000; 3],
                 [60_000, 50_000, 50_000],
                 [50_000, 50_000, 60_000],
             ] {
-                let death = last_death(&heard, &spells, quorum, true);
+                let death = last_death(&heard, &streaks, quorum, true);
                 assert_eq!(death, Some(10_000..ENDLESS), "{quorum:?}, {heard:?}");
             }
         }
@@ -344,9 +345,9 @@ mod tests {
 
     #[test]
     fn a_site_that_has_fallen_silent_no_longer_disagrees() {
-        let passed = Some((SpellEnd::Passed, 20_000));
-        let spells = [spell(1, None), spell(2, passed), spell(3, passed)];
-        let death = last_death(&[50_000, 90_000, 90_000], &spells, Quorum::All, false);
+        let passed = Some((StreakEnd::Passed, 20_000));
+        let streaks = [streak(1, None), streak(2, passed), streak(3, passed)];
+        let death = last_death(&[50_000, 90_000, 90_000], &streaks, Quorum::All, false);
         assert_eq!(death, Some(10_000..44_500));
     }
 }

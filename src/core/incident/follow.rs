@@ -150,7 +150,7 @@ impl State {
                 continue;
             };
             let service = self.services.get(&endpoint.service);
-            // Once nodes date their failures, the figures follow from spells and verdicts. Most runs bring neither.
+            // Once nodes date their failures, the figures follow from streaks and verdicts. Most runs bring neither.
             if book.horizon.is_none()
                 || service.is_some_and(|service| service.has_verdict_of(self.log_time))
             {

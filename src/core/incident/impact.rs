@@ -152,11 +152,11 @@ impl Impact {
         partial.flat_map(|waves| waves.servers.iter().copied())
     }
 
-    /// Ends it with the times of one site's spell of failures, which count from `earliest` on.
-    pub(super) fn date_by(&mut self, spell: &Range<u64>, earliest: u64) {
-        let began = spell.start.max(earliest).min(self.first_failure.elapsed);
+    /// Ends it with the times of one site's streak of failures, which count from `earliest` on.
+    pub(super) fn date_by(&mut self, streak: &Range<u64>, earliest: u64) {
+        let began = streak.start.max(earliest).min(self.first_failure.elapsed);
         self.first_failure = self.verdict.moved_to(began);
-        self.ended = Some(self.verdict.moved_to(spell.end.max(began)));
+        self.ended = Some(self.verdict.moved_to(streak.end.max(began)));
     }
 
     /// Takes its waves out. One from cluster version 0 gets them from its verdicts, of which `down_since` is the present one.

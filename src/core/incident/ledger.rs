@@ -6,14 +6,15 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::incident::spans::Spans;
-use crate::incident::witnesses::Spell;
+use crate::incident::witnesses::Streak;
 
-/// How many spells of one node and endpoint are kept.
-const SPELLS_LIMIT: usize = 64;
+/// How many streaks of one node and endpoint are kept.
+const STREAKS_LIMIT: usize = 64;
 
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ledger {
-    pub spells: Vec<Spell>,
+    #[serde(rename = "spells")]
+    pub streaks: Vec<Streak>,
     pub(super) lives: Vec<Life>,
     /// When the region's verdict was "down", from the failures that led to it.
     pub(super) down: Spans,
@@ -26,39 +27,39 @@ pub(crate) struct Ledger {
 pub(super) struct Life {
     pub(super) server: Option<IpAddr>,
     pub(super) dead: Spans,
-    /// When the verdict contradicted the spells.
+    /// When the verdict contradicted the streaks.
     pub(super) alive: Spans,
 }
 
 impl Ledger {
-    pub fn note(&mut self, spell: Spell) {
+    pub fn note(&mut self, streak: Streak) {
         // A report that was slow on its way makes everything look later.
-        if let Some(known) = self.spells.iter_mut().find(|known| known.is_same(&spell)) {
-            known.began = known.began.min(spell.began);
+        if let Some(known) = self.streaks.iter_mut().find(|known| known.is_same(&streak)) {
+            known.began = known.began.min(streak.began);
             known.end = known
                 .end
                 .into_iter()
-                .chain(spell.end)
+                .chain(streak.end)
                 .min_by_key(|(_, at)| *at);
-            known.counts &= spell.counts;
+            known.counts &= streak.counts;
             return;
         }
         let is_alike =
-            |known: &&Spell| known.node == spell.node && known.endpoint == spell.endpoint;
-        if self.spells.iter().filter(is_alike).count() < SPELLS_LIMIT {
-            self.spells.reserve_exact(1);
-            self.spells.push(spell);
+            |known: &&Streak| known.node == streak.node && known.endpoint == streak.endpoint;
+        if self.streaks.iter().filter(is_alike).count() < STREAKS_LIMIT {
+            self.streaks.reserve_exact(1);
+            self.streaks.push(streak);
         }
     }
 
-    /// Most spells of a region have the same reason, so it is kept once.
+    /// Most streaks of a region have the same reason, so it is kept once.
     pub fn shared_reason(&self, reason: &str) -> Arc<str> {
-        let known = self.spells.iter().find(|spell| *spell.reason == *reason);
-        known.map_or_else(|| reason.into(), |spell| spell.reason.clone())
+        let known = self.streaks.iter().find(|streak| *streak.reason == *reason);
+        known.map_or_else(|| reason.into(), |streak| streak.reason.clone())
     }
 
     pub fn is_empty(&self) -> bool {
-        self.spells.is_empty() && self.lives.is_empty() && self.down.is_empty()
+        self.streaks.is_empty() && self.lives.is_empty() && self.down.is_empty()
     }
 
     /// Whether something is counted as dead now.

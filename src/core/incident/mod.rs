@@ -3,7 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `book` | the incidents that are kept, and to which one an outage belongs |
-//! | `impact`, `waves`, `casualties` | what an incident keeps of one service |
+//! | `impact`, `waves`, `dead_targets` | what an incident keeps of one service |
 //! | `follow` | brings them up to date after each entry |
 //! | `reports`, `witnesses` | when each node probed, and when it saw failures |
 //! | `ledger`, `deaths`, `outages` | when a region or a server was dead |
@@ -15,9 +15,9 @@
 mod answers;
 pub(crate) mod book;
 mod caches;
-mod casualties;
 pub(crate) mod clock;
 mod count;
+mod dead_targets;
 mod deaths;
 mod exposure;
 mod follow;

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::Range;
 
-use crate::health::timing::SpellEnd;
+use crate::health::timing::StreakEnd;
 use crate::health::verdict::Verdict;
 use crate::incident::caches::Caches;
 use crate::incident::clock::Clock;
-use crate::incident::deaths::{ProbeTimes, Testimony};
+use crate::incident::deaths::{ProbeTimes, TargetReports};
 use crate::incident::ledger::{Ledger, Life};
 use crate::incident::spans::{ENDLESS, Spans};
-use crate::incident::witnesses::{Spell, Tested, Witnesses};
+use crate::incident::witnesses::{Streak, Tested, Witnesses};
 use crate::model::service::Region;
 use crate::placement::target::TargetName;
 use crate::state::{ServiceState, State};
@@ -46,17 +46,17 @@ pub(super) struct Outages {
     pub servers: Vec<(IpAddr, Spans)>,
     /// The servers that are dead now, with users or without.
     pub still_dead: BTreeSet<IpAddr>,
-    /// The latest spell whose end a node has only just noticed.
+    /// The latest streak whose end a node has only just noticed.
     pub just_mended: Option<Range<u64>>,
 }
 
 impl Ledger {
     pub(super) fn count(&mut self, count: &Count<'_>, region: &Region) -> Outages {
-        self.spells
-            .retain(|spell| spell.end.is_none_or(|(_, end)| end >= count.from));
-        self.spells.shrink_to_fit();
-        for spell in &self.spells {
-            let server = match spell.tested {
+        self.streaks
+            .retain(|streak| streak.end.is_none_or(|(_, end)| end >= count.from));
+        self.streaks.shrink_to_fit();
+        for streak in &self.streaks {
+            let server = match streak.tested {
                 Tested::Server(address) => Some(address),
                 Tested::Region | Tested::Database => None,
             };
@@ -71,12 +71,12 @@ impl Ledger {
 
         let times = ProbeTimes::of(region, &count.service.config().policy);
         self.lives.retain_mut(|life| {
-            life.count(count, region, times, &self.spells);
+            life.count(count, region, times, &self.streaks);
             !life.dead.is_empty() || !life.alive.is_empty()
         });
         self.follow_verdict(count, region, times);
         Outages {
-            just_mended: self.last_mended_spell(count.now.saturating_sub(times.rise)),
+            just_mended: self.last_mended_streak(count.now.saturating_sub(times.rise)),
             ..self.outages(count, region)
         }
     }
@@ -96,10 +96,12 @@ impl Ledger {
         }
     }
 
-    /// The time of the last spell that has ended with passes, if it did so at `since` or later.
-    fn last_mended_spell(&self, since: u64) -> Option<Range<u64>> {
-        let mended = self.spells.iter().filter_map(|spell| match spell.end {
-            Some((SpellEnd::Passed, end)) if spell.counts && end >= since => Some(spell.began..end),
+    /// The time of the last streak that has ended with passes, if it did so at `since` or later.
+    fn last_mended_streak(&self, since: u64) -> Option<Range<u64>> {
+        let mended = self.streaks.iter().filter_map(|streak| match streak.end {
+            Some((StreakEnd::Passed, end)) if streak.counts && end >= since => {
+                Some(streak.began..end)
+            }
             _ => None,
         });
         mended.max_by_key(|time| time.start)
@@ -147,7 +149,7 @@ impl Ledger {
 }
 
 impl Life {
-    fn count(&mut self, count: &Count<'_>, region: &Region, times: ProbeTimes, spells: &[Spell]) {
+    fn count(&mut self, count: &Count<'_>, region: &Region, times: ProbeTimes, streaks: &[Streak]) {
         let current = match self.server {
             Some(address) => count.service.address_verdict(&region.name, address),
             None => count.service.verdicts().get(&region.name),
@@ -156,25 +158,25 @@ impl Life {
         let up_since = current
             .filter(|current| current.verdict == Verdict::Up)
             .map(|current| count.clock.moment(current.since).elapsed);
-        // A recovery that no spell dates, as after blindness, has happened by the time of its verdict.
+        // A recovery that no streak dates, as after blindness, has happened by the time of its verdict.
         if let Some((died, up)) = self.dead.open_since().zip(up_since)
             && died < up
         {
             self.alive.insert(up..up.saturating_add(1));
         }
 
-        let is_own = |spell: &&Spell| {
+        let is_own = |streak: &&Streak| {
             self.server
-                .is_none_or(|address| spell.tested == Tested::Server(address))
+                .is_none_or(|address| streak.tested == Tested::Server(address))
         };
         let tally = || match self.server {
             Some(address) => count.state.address_tally(count.service, region, address),
             None => count.state.tally(count.service, &region.name),
         };
-        let testimony = Testimony {
+        let reports = TargetReports {
             witnesses: count.witnesses,
             voters: &count.state.voters,
-            spells: spells.iter().filter(is_own).collect(),
+            streaks: streaks.iter().filter(is_own).collect(),
             server: self.server,
             spare_probes: region.spare_probes(),
             quorum: count.service.config().policy.quorum,
@@ -187,7 +189,7 @@ impl Life {
                 Verdict::Up => false,
             },
         };
-        let deaths = testimony.deaths(count.from, self.dead.contains(count.from.saturating_sub(1)));
+        let deaths = reports.deaths(count.from, self.dead.contains(count.from.saturating_sub(1)));
 
         // The first site to report is always alone. So a death counts with its verdict, or once the others could have objected.
         let heard = count.heard.saturating_sub(OBJECTION_TIME);
@@ -196,9 +198,10 @@ impl Life {
             _ if self.dead.meets(death) => true,
             Verdict::Down | Verdict::Up if death.end == ENDLESS => verdict == Verdict::Down,
             _ => {
-                let mut spells = testimony.spells.iter();
+                let mut streaks = reports.streaks.iter();
                 death.start < undisputed
-                    && spells.any(|spell| death.contains(&spell.began) && spell.reported < heard)
+                    && streaks
+                        .any(|streak| death.contains(&streak.began) && streak.reported < heard)
             }
         };
         let certain = deaths.iter().filter(is_certain).collect();

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::health::report::Report;
-use crate::health::timing::{ReportedSpell, SpellEnd};
+use crate::health::timing::{ReportedStreak, StreakEnd};
 use crate::incident::book::Incidents;
 use crate::incident::spans::Spans;
-use crate::incident::witnesses::{Spell, Tested, Witness};
+use crate::incident::witnesses::{Streak, Tested, Witness};
 use crate::model::names::{NodeId, ServiceName};
 use crate::state::State;
 
@@ -16,7 +16,7 @@ const BLINDNESS_DELAY: u64 = 5_000;
 const SIGHT_MEMORY: u64 = 3_600_000;
 
 impl State {
-    /// Notes an accepted report, and adds the services of its spells to `named`.
+    /// Notes an accepted report, and adds the services of its streaks to `named`.
     pub(super) fn note_timing<'s>(
         &'s self,
         book: &mut Incidents,
@@ -47,8 +47,8 @@ impl State {
             witness.heard = received;
             let since = received.saturating_sub(timing.seeing_for.unwrap_or_default());
             witness.sight.insert(since.max(witness.joined)..received);
-            for spell in &timing.spells {
-                named.extend(self.note_spell(book, node, spell));
+            for streak in &timing.streaks {
+                named.extend(self.note_streak(book, node, streak));
             }
         } else if let Some(witness) = book.witnesses.get_mut(&node) {
             if witness.is_seeing {
@@ -59,14 +59,14 @@ impl State {
     }
 
     /// Returns its service, if that still has the probe.
-    fn note_spell(
+    fn note_streak(
         &self,
         book: &mut Incidents,
         node: NodeId,
-        spell: &ReportedSpell,
+        streak: &ReportedStreak,
     ) -> Option<&ServiceName> {
         let witness = book.witnesses.get(&node)?;
-        let endpoint = self.endpoints.get(&spell.endpoint)?;
+        let endpoint = self.endpoints.get(&streak.endpoint)?;
         let region = self
             .services
             .get(&endpoint.service)?
@@ -83,20 +83,20 @@ impl State {
         let track = book.tracks.get_mut(&endpoint.service)?;
         let ledger = track.ledgers.entry(region.name.clone()).or_default();
         let was_going_blind = !ledger.has_dead()
-            && matches!(spell.end, Some((SpellEnd::SightLost, ago)) if spell.began_ago.saturating_sub(ago) < BLINDNESS_DELAY);
-        ledger.note(Spell {
+            && matches!(streak.end, Some((StreakEnd::SightLost, ago)) if streak.began_ago.saturating_sub(ago) < BLINDNESS_DELAY);
+        ledger.note(Streak {
             node,
             process: witness.process,
-            endpoint: spell.endpoint,
-            number: spell.number,
+            endpoint: streak.endpoint,
+            number: streak.number,
             tested,
             counts: endpoint.counts_at(&witness.site) && !was_going_blind,
-            began: witness.heard.saturating_sub(spell.began_ago),
+            began: witness.heard.saturating_sub(streak.began_ago),
             reported: witness.heard,
-            end: spell
+            end: streak
                 .end
                 .map(|(how, ago)| (how, witness.heard.saturating_sub(ago))),
-            reason: ledger.shared_reason(&spell.reason),
+            reason: ledger.shared_reason(&streak.reason),
         });
         Some(&endpoint.service)
     }
@@ -136,13 +136,13 @@ impl Incidents {
             .tracks
             .values_mut()
             .flat_map(|track| track.ledgers.values_mut());
-        for spell in ledgers
-            .flat_map(|ledger| &mut ledger.spells)
-            .filter(|spell| spell.node == node)
+        for streak in ledgers
+            .flat_map(|ledger| &mut ledger.streaks)
+            .filter(|streak| streak.node == node)
         {
-            spell
+            streak
                 .end
-                .get_or_insert((SpellEnd::SightLost, witness.heard));
+                .get_or_insert((StreakEnd::SightLost, witness.heard));
         }
     }
 }

@@ -22,14 +22,14 @@ pub struct Wave {
     /// `None` if too few sites could report for a verdict.
     pub verdict: Option<Moment>,
     /// The earliest first. Cluster version 0 keeps none.
-    pub casualties: Vec<Casualty>,
+    pub dead_targets: Vec<DeadTarget>,
     /// It ended with a server still dead, which had left the records and the caches.
     pub is_worked_around: bool,
 }
 
 /// Something that died in a wave. Servers that died with their region are not listed beside it.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Casualty {
+pub struct DeadTarget {
     /// `None` for the whole region.
     pub server: Option<IpAddr>,
     pub failed: Moment,
@@ -44,7 +44,8 @@ pub struct Casualty {
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Toll {
     pub span: Range<u64>,
-    pub casualties: Vec<Casualty>,
+    #[serde(rename = "casualties")]
+    pub dead_targets: Vec<DeadTarget>,
     pub is_worked_around: bool,
 }
 
@@ -111,7 +112,7 @@ impl Waves {
                     .iter()
                     .copied()
                     .find(|verdict| own.contains(&verdict.elapsed)),
-                casualties: toll.casualties,
+                dead_targets: toll.dead_targets,
                 is_worked_around: toll.is_worked_around,
             });
         }

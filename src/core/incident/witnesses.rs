@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::health::timing::SpellEnd;
+use crate::health::timing::StreakEnd;
 use crate::incident::spans::Spans;
 use crate::model::names::{EndpointId, NodeId, Site};
 
@@ -33,9 +33,9 @@ pub(crate) enum Tested {
     Database,
 }
 
-/// A [reported spell](crate::ReportedSpell) in the time of incidents.
+/// A [reported streak](crate::ReportedStreak) in the time of incidents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Spell {
+pub(crate) struct Streak {
     pub node: NodeId,
     pub process: u64,
     pub endpoint: EndpointId,
@@ -46,14 +46,14 @@ pub(crate) struct Spell {
     pub began: u64,
     /// When the state learnt of it.
     pub reported: u64,
-    pub end: Option<(SpellEnd, u64)>,
+    pub end: Option<(StreakEnd, u64)>,
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub reason: Arc<str>,
 }
 
-impl Spell {
+impl Streak {
     pub fn is_same(&self, other: &Self) -> bool {
-        let key = |spell: &Self| (spell.node, spell.process, spell.endpoint, spell.number);
+        let key = |streak: &Self| (streak.node, streak.process, streak.endpoint, streak.number);
         key(self) == key(other)
     }
 }

@@ -137,7 +137,8 @@ impl State {
     ) -> Option<Cause> {
         let region = config.name.clone();
         let (before, after) = (present.dropped_in(&region), wanted.dropped_in(&region));
-        let changes_mark = region == present.primary && wanted.is_stopgap != present.is_stopgap;
+        let changes_mark =
+            region == present.primary && wanted.awaits_failover != present.awaits_failover;
         if before == after && !changes_mark {
             return None;
         }

@@ -210,7 +210,7 @@ impl ServiceState {
     }
 
     /// Whether the region is down, and another one lives to which its traffic should move.
-    pub(super) fn awaits_relief(&self, region: &RegionName) -> bool {
+    pub(super) fn needs_failover(&self, region: &RegionName) -> bool {
         let mut all = self.config().regions.iter();
         !self.is_live(region)
             && self.has_traffic(region)

@@ -57,7 +57,7 @@ impl State {
             return None;
         }
         let regions = service.config().regions.iter();
-        let preferred = regions.take_while(|region| Some(&region.name) != service.target());
+        let preferred = regions.take_while(|region| Some(&region.name) != service.primary());
         let up = preferred.filter(|region| service.verdict(&region.name) == Verdict::Up);
         let to = up.min_by_key(|region| {
             (

@@ -22,7 +22,7 @@ impl State {
     /// Where traffic belongs while `primary` is the primary, whatever rules hold it for now.
     pub fn wanted_placement(&self, service: &ServiceState, primary: &RegionName) -> Placement {
         let mut wanted = Placement::whole(primary);
-        if service.target() == Some(primary) {
+        if service.primary() == Some(primary) {
             wanted.share = service.share().cloned();
         }
         if let Some(least) = service.config().policy.min_active {
@@ -64,7 +64,7 @@ impl State {
         let wanted = self.wanted_placement(service, to);
         placement.beside.extend(
             service
-                .target()
+                .primary()
                 .filter(|old| wanted.beside.contains(*old))
                 .cloned(),
         );
@@ -93,7 +93,7 @@ impl State {
     ) {
         let left_out = self.servers_to_leave_out(service, region);
         if region.name == placement.primary {
-            placement.is_stopgap = service.is_stopgap_without(&region.name, &left_out);
+            placement.awaits_failover = service.awaits_failover_without(&region.name, &left_out);
         }
         placement.set_dropped(&region.name, left_out);
     }
@@ -111,7 +111,7 @@ impl State {
         let demand = Demand {
             least: region.least_servers(),
             enough: region.min_up.or(region.need).unwrap_or(usize::MAX),
-            is_last_resort: !service.awaits_relief(&region.name),
+            is_last_resort: !service.needs_failover(&region.name),
         };
 
         let probed = region.probed_addresses();
@@ -157,15 +157,15 @@ impl ServiceState {
         placement
     }
 
-    /// See [`Placement::is_stopgap`]. The mark alone needs a decision only when no failover can come any more.
-    fn is_stopgap_without(&self, primary: &RegionName, left_out: &BTreeSet<IpAddr>) -> bool {
+    /// See [`Placement::awaits_failover`]. The mark alone needs a decision only when no failover can come any more.
+    fn awaits_failover_without(&self, primary: &RegionName, left_out: &BTreeSet<IpAddr>) -> bool {
         let Some(present) = self.placement().filter(|it| it.primary == *primary) else {
             return false;
         };
         if left_out == present.dropped_in(primary) {
-            present.is_stopgap && (self.is_live(primary) || self.awaits_relief(primary))
+            present.awaits_failover && (self.is_live(primary) || self.needs_failover(primary))
         } else {
-            !left_out.is_empty() && self.awaits_relief(primary)
+            !left_out.is_empty() && self.needs_failover(primary)
         }
     }
 }

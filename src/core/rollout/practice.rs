@@ -29,7 +29,7 @@ impl State {
     fn leave_for_practice(&self, service: &ServiceState) -> Option<Intent> {
         let practice = service.config().policy.practice.as_ref()?;
         // Until the records are adopted, as after a restore, nobody knows where traffic is.
-        service.target()?;
+        service.primary()?;
         let closes = practice.window.open_at(self.wall)?;
         let mut regions = service.config().regions.iter();
         let is_healthy = regions.all(|region| service.verdict(&region.name) == Verdict::Up)
@@ -100,7 +100,7 @@ impl ServiceState {
         let excursion = self.plans.excursion()?;
         let stayed_up =
             |home: &RegionName| self.up_since(home).is_some_and(|up| up <= excursion.left);
-        (self.target() == Some(&excursion.away) && stayed_up(&excursion.home)).then_some(excursion)
+        (self.primary() == Some(&excursion.away) && stayed_up(&excursion.home)).then_some(excursion)
     }
 
     /// How long users would have waited for a switch like this one in an outage: until the verdict, until DNS answers, and until

@@ -165,7 +165,7 @@ impl State {
             rule: Rule::Drift,
             detail: Sentence::NotAdopted,
         };
-        let from = service.target().cloned().ok_or_else(not_adopted)?;
+        let from = service.primary().cloned().ok_or_else(not_adopted)?;
         if from == *to {
             return Err(Refusal::AlreadyActive(from));
         }
@@ -231,7 +231,7 @@ impl State {
         };
         // Regions that die together get their verdicts one after the other.
         let is_failing = self.latest_results(service, &rollout.from).verdict() == Verdict::Down;
-        if is_failing && service.target() != Some(&rollout.from) {
+        if is_failing && service.primary() != Some(&rollout.from) {
             return Err(cannot_return(format!("{} begins to fail", rollout.from)));
         }
         if let Some(frozen) = self.why_frozen(service) {

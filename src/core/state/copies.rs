@@ -65,7 +65,7 @@ impl State {
                 continue;
             }
             let before = before.clone();
-            if before.target() != service.target() {
+            if before.primary() != service.primary() {
                 service.readings.forget_gates();
             }
             if before.config().records == service.config().records {

@@ -14,7 +14,7 @@ impl State {
         if before.config().observe_only || service.observe_only {
             let has_new_mode = before.config().observe_only != service.observe_only;
             let target = before
-                .target()
+                .primary()
                 .filter(|_| has_new_mode && !service.observe_only);
             let failback = target.and_then(|target| failback(service, target)).cloned();
             return Effect {

@@ -189,8 +189,8 @@ impl ServiceState {
         self.falls = Falls::default();
     }
 
-    /// The active region: the primary of the decision in effect.
-    pub fn target(&self) -> Option<&RegionName> {
+    /// The primary of the decision in effect.
+    pub fn primary(&self) -> Option<&RegionName> {
         self.placement().map(|placement| &placement.primary)
     }
 
@@ -236,7 +236,7 @@ impl ServiceState {
         if self.open().is_some() || self.pending().is_some() {
             None
         } else {
-            self.target()
+            self.primary()
         }
     }
 
@@ -293,7 +293,7 @@ impl ServiceState {
                 .iter()
                 .position(|region| region.name == *name)
         };
-        match (place(region), self.target().and_then(place)) {
+        match (place(region), self.primary().and_then(place)) {
             (Some(region), Some(target)) => region < target,
             _ => false,
         }
@@ -334,7 +334,7 @@ impl ServiceState {
 
     /// The regions other than the target, by preference.
     pub(crate) fn others(&self) -> impl Iterator<Item = &RegionName> {
-        let target = self.target();
+        let target = self.primary();
         self.config()
             .regions
             .iter()

@@ -314,7 +314,7 @@ fn revise(
     }
     if let Some(rollout) = state.running_rollout()
         && service.policy.failback == Failback::Automatic
-        && state.target() == Some(&rollout.from)
+        && state.primary() == Some(&rollout.from)
         && !state.prefers(&rollout.plan.to)
     {
         return Err(Refusal::WouldFailBack(rollout.from.clone()));

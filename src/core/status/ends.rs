@@ -214,7 +214,7 @@ impl State {
                 "the records can be written, and no nameserver is late any more".to_owned()
             }
             Topic::Blocked(_) => {
-                let active = service.target().map_or("no region", RegionName::as_str);
+                let active = service.primary().map_or("no region", RegionName::as_str);
                 let frozen = if self.why_frozen(service).is_some() {
                     ", but automatic switches are stopped"
                 } else {

@@ -54,7 +54,7 @@ impl State {
                 first.to
             ));
         }
-        let Some(active) = service.target() else {
+        let Some(active) = service.primary() else {
             let reason = service.error().or_else(|| service.drift());
             let reason = reason.unwrap_or_else(|| "its provider has not been read yet".to_owned());
             let advice = self.overwrite_advice(service).unwrap_or_default();
@@ -158,7 +158,7 @@ impl State {
         let is_needless = match service.pending() {
             Some(pending) => pending.to == *to,
             None => {
-                service.target() == Some(to)
+                service.primary() == Some(to)
                     && !service.is_standby(to)
                     && !service.has_drift()
                     && !service.is_unconfirmed()
@@ -294,7 +294,7 @@ impl State {
             ));
         }
         let to = service
-            .target()
+            .primary()
             .into_iter()
             .chain(service.others())
             .find(|to| service.verdict(to) == Verdict::Up)?;
@@ -363,7 +363,7 @@ impl State {
         let repair = service
             .dead_server_with_traffic()
             .filter(|_| !explanation.due && self.would_person_change_servers(service));
-        let command = repair.and_then(|_| self.switch_command(service, service.target()?));
+        let command = repair.and_then(|_| self.switch_command(service, service.primary()?));
         let advice =
             command.map(|command| format!(" To take the dead server out now: `{command}`."));
         Some(format!(
@@ -544,7 +544,7 @@ impl State {
         self.stalled(service)?;
         let held = service.delivery.held_everywhere()?.primary;
         // Drift has a sentence of its own.
-        if service.target() == Some(&held) || service.has_drift() {
+        if service.primary() == Some(&held) || service.has_drift() {
             return None;
         }
         let state = if service.verdict(&held) == Verdict::Down {

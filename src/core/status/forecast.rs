@@ -43,7 +43,7 @@ impl State {
             Rule::ActiveDown => intent
                 .cause
                 .leaving()
-                .or(service.target())
+                .or(service.primary())
                 .and_then(|active| self.forecast_quorum(service, active, Opinion::Down)),
             Rule::CandidateUp => self.forecast_quorum(
                 service,

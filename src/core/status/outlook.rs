@@ -81,7 +81,7 @@ impl State {
             // Once the primary has moved, the other differences are others too.
             if let Some(first) = waiting
                 .iter()
-                .position(|it| Some(&it.to.primary) != service.target())
+                .position(|it| Some(&it.to.primary) != service.primary())
             {
                 waiting.truncate(first + 1);
             }
@@ -106,7 +106,7 @@ impl State {
 
     /// Home must be as good as for an automatic failback, but a person waits for no `steady` and no window.
     pub fn homecoming(&self, service: &ServiceState) -> Homecoming {
-        let (Some(home), Some(primary)) = (service.home(), service.target()) else {
+        let (Some(home), Some(primary)) = (service.home(), service.primary()) else {
             return Homecoming::Held(Sentence::NotAdopted.to_string());
         };
         let hold = match service.pending() {

@@ -103,7 +103,7 @@ impl State {
             risks: vec![],
         };
         readiness.defects.extend(self.unproven_probes(service));
-        let Some(active) = service.target() else {
+        let Some(active) = service.primary() else {
             return readiness;
         };
         if Sabotage::BlindPromise.active() {
@@ -215,7 +215,7 @@ impl State {
         if service.is_only_observed() {
             return vec![Defect::OnlyObserved];
         }
-        let Some(active) = service.target() else {
+        let Some(active) = service.primary() else {
             return vec![Defect::NotAdopted];
         };
 

@@ -199,7 +199,7 @@ impl State {
     pub fn status(&self, service: &ServiceState) -> ServiceStatus {
         ServiceStatus {
             phase: service.phase(),
-            active: service.target().cloned(),
+            active: service.primary().cloned(),
             failover: self.failover_status(service),
             frozen: self.why_frozen(service),
             drift: self.drift(service),

@@ -152,7 +152,7 @@ impl State {
         let placement = self.with_servers(service, switch.placement());
         if let Some(pending) = self.service_mut(name)?.decisions.pending_mut() {
             pending.switch.dropped = placement.dropped;
-            pending.switch.is_stopgap = placement.is_stopgap;
+            pending.switch.awaits_failover = placement.awaits_failover;
         }
         Ok(())
     }

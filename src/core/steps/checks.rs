@@ -115,7 +115,11 @@ impl State {
         }
 
         let now = self.log_time;
-        for region in service.target().into_iter().chain(standbys.iter().copied()) {
+        for region in service
+            .primary()
+            .into_iter()
+            .chain(standbys.iter().copied())
+        {
             let obstacle = if file.needs_watchdog() && !service.has_watchdog(region, now) {
                 Some(service.no_watchdog(region))
             } else {

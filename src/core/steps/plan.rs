@@ -28,7 +28,7 @@ impl ServiceState {
 
     /// The region with the newest data: the primary, or the one whose promotion has begun since.
     pub fn writer(&self) -> Option<&RegionName> {
-        self.promoted().or(self.target())
+        self.promoted().or(self.primary())
     }
 
     /// Whether the region must pass the gates.
@@ -74,7 +74,7 @@ impl ServiceState {
 
     /// Whether a switch would run none of the service's steps, because it has no region to leave.
     pub(crate) fn would_skip_steps(&self) -> bool {
-        self.config().has_steps() && self.target().is_none()
+        self.config().has_steps() && self.primary().is_none()
     }
 
     /// `None` if the decision takes effect at once, and nothing follows it.

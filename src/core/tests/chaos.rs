@@ -169,7 +169,7 @@ proptest! {
                 let switch = is.switches().find(|switch| switch.epoch == is.epoch()).unwrap();
                 if matches!(switch.cause, Cause::Abort { .. }) {
                     prop_assert!(was.open().is_some(), "an abort without an open switch");
-                    let leaves_live_region = was.target().is_some_and(|target| was.is_live(target));
+                    let leaves_live_region = was.primary().is_some_and(|target| was.is_live(target));
                     prop_assert!(was.is_live(&switch.to) || !leaves_live_region, "invariant 15: a write may have been sent, and {} is down", switch.to);
                 }
                 if switch.cause == Cause::Failover {

@@ -134,7 +134,7 @@ fn a_new_mode_must_be_confirmed_and_starts_with_what_the_record_answers() {
         ));
         assert_eq!(cluster.apply_service(service), Response::Done);
         assert_eq!(
-            cluster.service("app").target(),
+            cluster.service("app").primary(),
             None,
             "the leader reads the record first"
         );

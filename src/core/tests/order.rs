@@ -200,13 +200,13 @@ fn live_through(file: &Service, (events, order): &Past, present: &Present) -> (R
         cluster.answer()
     );
 
-    if cluster.service("app").target() != Some(&region(REGIONS[usize::from(present.primary)])) {
+    if cluster.service("app").primary() != Some(&region(REGIONS[usize::from(present.primary)])) {
         cluster.meet(Event::Switch(present.primary));
         cluster.come_to_rest();
     }
     (
         cluster.answer(),
-        cluster.service("app").target().unwrap().clone(),
+        cluster.service("app").primary().unwrap().clone(),
     )
 }
 

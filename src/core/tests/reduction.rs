@@ -94,7 +94,7 @@ impl State {
         let mut text = format!("{:?}{:?}", self.log_time, self.position);
         for it in self.services.values() {
             let writer = it.decisions.pending().map(|pending| &pending.writer);
-            let decision = (it.epoch(), it.target(), writer, &it.recent, it.frozen());
+            let decision = (it.epoch(), it.primary(), writer, &it.recent, it.frozen());
             let leases = (it.config().policy.lease, &it.leases);
             let known = (it.verdicts(), &it.readings, it.delivery.origin());
             text += &format!("{decision:?}{leases:?}{known:?}");

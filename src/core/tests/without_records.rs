@@ -88,7 +88,7 @@ fn dropping_the_records_keeps_the_region_and_ends_their_alarms() {
     assert_eq!(cluster.apply_service(&with_records()), Response::Done);
     let app = cluster.service("app");
     assert_eq!(app.phase(), Phase::Authorised);
-    assert_eq!(app.target(), "us".parse().ok().as_ref());
+    assert_eq!(app.primary(), "us".parse().ok().as_ref());
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_restored_cluster_names_no_region_until_a_person_confirms_its_last_one() {
     };
     cluster.state.restore(incarnation, stamp, &by, action);
     assert_eq!(entry(&mut cluster), None);
-    let shown = cluster.service("app").target();
+    let shown = cluster.service("app").primary();
     assert_eq!(shown, "us".parse().ok().as_ref());
 
     cluster.apply(Action::Unfreeze { service: None });

@@ -38,7 +38,7 @@ impl ServiceState {
     pub(crate) fn has_database(&self) -> bool {
         self.config().promotes()
             || self
-                .target()
+                .primary()
                 .is_some_and(|primary| self.roster.covers(primary))
     }
 }
@@ -49,7 +49,13 @@ impl State {
         if !service.has_database() || !self.watches_writers() || Sabotage::SilentWriter.active() {
             return None;
         }
-        let last_sign = || service.readings.watchdogs().get(service.target()?).copied();
+        let last_sign = || {
+            service
+                .readings
+                .watchdogs()
+                .get(service.primary()?)
+                .copied()
+        };
         let last_commit = service.roster.last_commit().or_else(last_sign)?;
         (self.log_time.since(last_commit) >= COMMIT_TTL).then(|| self.why_no_commit(service))
     }
@@ -57,13 +63,13 @@ impl State {
     /// Whether the next sign of this region's watchdog starts the time until the alarm.
     pub fn awaits_first_sign(&self, service: &ServiceState, region: &RegionName) -> bool {
         self.watches_writers()
-            && service.target() == Some(region)
+            && service.primary() == Some(region)
             && service.roster.last_commit().is_none()
     }
 
     pub(crate) fn why_no_commit(&self, service: &ServiceState) -> NoWrites {
         let now = self.log_time;
-        let Some(primary) = service.target() else {
+        let Some(primary) = service.primary() else {
             return NoWrites::NoLease(NoLease::NotAdopted);
         };
         let mut faults = service

@@ -67,7 +67,7 @@ impl ServiceState {
         let is_next = self
             .procedure()
             .is_some_and(|procedure| procedure.to == *region)
-            && self.target() != Some(region);
+            && self.primary() != Some(region);
         // An earlier promotion may still arrive. So the port stays closed until the region that was promoted since has stopped.
         let may_open = self.writer() == Some(region) || !self.may_be_primary(region);
         match self.grant_lease(LeaseKind::Writer, region, now) {
@@ -88,7 +88,7 @@ impl ServiceState {
         let mut without_effect = self
             .switches()
             .take_while(|switch| switch.epoch > self.epoch());
-        self.target() == Some(region)
+        self.primary() == Some(region)
             || without_effect.any(|switch| switch.to == *region && switch.has_begun_promotion())
     }
 
@@ -133,7 +133,7 @@ impl ServiceState {
         self.note_watchdog(region, stamp.at);
         self.roster.list(stamp, self.floor(), report, certificate);
 
-        if self.target() == Some(region) {
+        if self.primary() == Some(region) {
             self.roster.expect_commits(stamp.at);
             if let Some(commit) = report.commit {
                 self.roster
@@ -153,7 +153,7 @@ impl ServiceState {
 
     /// A watchdog of Quorate 0.2.0 sends no report. That it holds the lease is all that can be known.
     pub(crate) fn presume_commit(&mut self, region: &RegionName, now: LogTime) {
-        if self.target() != Some(region) || self.roster.running_in(region, now).next().is_some() {
+        if self.primary() != Some(region) || self.roster.running_in(region, now).next().is_some() {
             return;
         }
         self.roster.expect_commits(now);

@@ -48,7 +48,7 @@ impl ServiceState {
         } else if self.pending().is_some() || self.is_past_promotion() {
             // While a record names the old primary, a restored cluster would give that one the lease.
             Err(UpkeepRefusal::Pending(name))
-        } else if !self.target().is_some_and(has_watchdog) {
+        } else if !self.primary().is_some_and(has_watchdog) {
             Err(UpkeepRefusal::NobodyToPause(name))
         } else {
             Ok(())

@@ -491,7 +491,7 @@ impl PolicyRun {
             return;
         };
         let service = self.state.services().get(&intent.service);
-        let moves_here = service.and_then(ServiceState::target) != Some(&intent.to);
+        let moves_here = service.and_then(ServiceState::primary) != Some(&intent.to);
         if moves_here != (recorded.switch.from.as_ref() != Some(&intent.to)) {
             return self.tick(stamp);
         }

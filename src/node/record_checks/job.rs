@@ -78,7 +78,7 @@ impl Target {
         let standbys = config
             .regions
             .iter()
-            .filter(|region| service.target() != Some(&region.name));
+            .filter(|region| service.primary() != Some(&region.name));
         Self {
             service: config.name.clone(),
             record: record.clone(),
@@ -103,7 +103,7 @@ impl Situation {
             is_stalled: service.error().is_some(),
             is_leaving_outage: service.is_leaving_outage(),
             open_switch: service.open().map(|open| open.authorised.index),
-            is_adopted: service.target().is_some(),
+            is_adopted: service.primary().is_some(),
         }
     }
 }

@@ -500,7 +500,7 @@ impl World {
     }
 
     fn check_rest(&self) -> Result<(), String> {
-        let primary = number(self.app().target().unwrap());
+        let primary = number(self.app().primary().unwrap());
         for (_, held) in &self.providers {
             self.judge()
                 .check_rest(held, primary)

@@ -63,7 +63,7 @@ fn place(service: &ServiceState, step: &str) -> usize {
 impl Judge {
     /// For a service at rest.
     pub fn new(service: &ServiceState) -> Self {
-        let primary = service.target().expect("it is adopted");
+        let primary = service.primary().expect("it is adopted");
         Self {
             newest_epoch: service.epoch().0,
             primary: primary.clone(),
@@ -259,7 +259,7 @@ impl Judge {
             }
         }
         require(
-            service.target() == Some(&self.primary),
+            service.primary() == Some(&self.primary),
             "22: traffic moves without a switch",
         )?;
 

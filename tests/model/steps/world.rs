@@ -593,7 +593,7 @@ impl World {
     }
 
     fn deliver(&mut self) -> Judgement {
-        self.delivered = (self.app().epoch().0, self.app().target().unwrap().clone());
+        self.delivered = (self.app().epoch().0, self.app().primary().unwrap().clone());
         let line = NameserverLine {
             record: String::new(),
             server: String::new(),
@@ -646,7 +646,7 @@ impl World {
             is_outage,
         };
         self.note(
-            self.app().writer() != self.app().target(),
+            self.app().writer() != self.app().primary(),
             "a switch replaces a promotion",
         );
         let to = self.regions[to].clone();
@@ -663,7 +663,7 @@ impl World {
     fn abort(&mut self) -> Judgement {
         let Ok(to) = self.app().abort_target() else {
             self.note(
-                self.app().writer() != self.app().target(),
+                self.app().writer() != self.app().primary(),
                 "an abort comes too late",
             );
             return Ok(());

@@ -32,7 +32,7 @@ impl Writes {
             self.can_prove_commit = app.roster().members_of(&switch.to).next().is_some();
         }
         if app
-            .target()
+            .primary()
             .is_some_and(|active| databases.takes_writes(active))
         {
             self.wrote_at = clock.0;

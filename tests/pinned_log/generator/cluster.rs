@@ -9,7 +9,7 @@ use quorate_core::{
 
 use super::dice::Dice;
 use super::probes::{Health, Trouble};
-use super::spells::Witness;
+use super::streaks::Witness;
 use super::watchdogs::Kind;
 use crate::cbor::Bytes;
 use crate::coverage;
@@ -280,13 +280,13 @@ fn circumstances(service: &ServiceState) -> Vec<String> {
         ("a freeze", service.frozen().is_some()),
         ("a fence ahead", service.fence_ahead().is_some()),
         ("an outage", service.dead_active_region().is_some()),
-        ("a moved writer", service.writer() != service.target()),
+        ("a moved writer", service.writer() != service.primary()),
         ("a drained server", !service.drained_servers().is_empty()),
         (
-            "a stopgap",
+            "a primary that awaits its failover",
             service
                 .placement()
-                .is_some_and(|placement| placement.is_stopgap),
+                .is_some_and(|placement| placement.awaits_failover),
         ),
         ("a pause", service.paused().is_some()),
         ("a roster", !service.roster().members().is_empty()),

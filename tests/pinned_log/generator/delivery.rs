@@ -146,7 +146,7 @@ pub fn change_outside(cluster: &mut Cluster) {
     let state = cluster.state();
     let intent = match (
         state.answer_outside_change(&state.services()[name]),
-        service.target(),
+        service.primary(),
     ) {
         (Some(Ok(intent)), _) => intent,
         (Some(Err(_)), Some(primary)) if dice.percent(50) => {

@@ -147,7 +147,7 @@ fn measure_gates(cluster: &mut Cluster, service: &ServiceState) {
 fn measure_tables(cluster: &mut Cluster, service: &ServiceState) {
     let dice = &cluster.dice;
     let file = service.config();
-    let Some(primary) = service.target() else {
+    let Some(primary) = service.primary() else {
         return;
     };
     if file.tables().next().is_none() || dice.percent(45) {

@@ -68,7 +68,7 @@ pub fn propose_switch(cluster: &mut Cluster) {
     } else {
         cause
     };
-    let to = match service.target() {
+    let to = match service.primary() {
         Some(primary) if cause.region().is_some() && dice.percent(90) => primary.clone(),
         _ => cluster.any_region(&service),
     };
@@ -83,7 +83,7 @@ pub fn propose_switch(cluster: &mut Cluster) {
 pub fn propose_too_early(cluster: &mut Cluster) {
     let service = cluster.any_service();
     let file = service.config();
-    let Some(primary) = service.target() else {
+    let Some(primary) = service.primary() else {
         return;
     };
     let other = cluster.dice.pick(&file.regions_beside(primary));

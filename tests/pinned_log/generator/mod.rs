@@ -11,7 +11,7 @@ mod people;
 mod probes;
 mod scripts;
 mod servers;
-mod spells;
+mod streaks;
 mod untimely;
 mod versions;
 mod watchdogs;
@@ -36,7 +36,7 @@ type Event = fn(&mut Cluster);
 const EVENTS: &[(usize, Event)] = &[
     (8, probes::change_health),
     (2, probes::disturb_node),
-    (1, spells::restart_node),
+    (1, streaks::restart_node),
     (2, Cluster::elect),
     (1, people::change_members),
     (3, people::switch),

@@ -8,7 +8,7 @@ use quorate_core::{
 };
 
 use super::cluster::Cluster;
-use super::spells;
+use super::streaks;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Health {
@@ -36,7 +36,7 @@ pub fn change_health(cluster: &mut Cluster) {
     if dice.percent(45) {
         cluster.health.clear();
     }
-    let region = match service.target() {
+    let region = match service.primary() {
         Some(primary) if dice.percent(45) => primary.clone(),
         _ => cluster.any_region(&service),
     };
@@ -81,7 +81,7 @@ pub fn report(cluster: &mut Cluster) {
     let mut reports: Vec<_> = nodes.filter_map(|node| report_of(cluster, *node)).collect();
     if cluster.has_version_1() {
         for report in &mut reports {
-            spells::add_timing(cluster, report);
+            streaks::add_timing(cluster, report);
         }
     }
     cluster.propose(if reports.is_empty() {

@@ -310,7 +310,7 @@ pub fn follow(cluster: &mut Cluster) {
         let Some(intent) = cluster.state().due().into_iter().next() else {
             return;
         };
-        let primary = cluster.any_service().target().unwrap().clone();
+        let primary = cluster.any_service().primary().unwrap().clone();
         cluster.propose(Action::Authorise(intent));
         authorise(cluster, primary.as_str(), Cause::Withdraw);
         settle(cluster);

@@ -33,7 +33,7 @@ pub fn histories() -> Vec<History> {
         ("an abort to drained servers", abort_to_drained()),
         ("a primary with too few servers", serve_short()),
         ("a region fills in with too few servers", fill_in()),
-        ("a stopgap until the failover", bridge_failover()),
+        ("live servers until the failover", bridge_failover()),
     ]
     .map(|(name, cluster)| cluster.into_history(name, 1))
     .into()

@@ -110,7 +110,7 @@ fn a_relapse_has_its_own_cause() {
     }
     world.run(600);
     let waves = world.impact(1).first_waves();
-    let reasons: Vec<_> = waves.iter().map(|it| &it.casualties[0].reason).collect();
+    let reasons: Vec<_> = waves.iter().map(|it| &it.dead_targets[0].reason).collect();
     assert_eq!(reasons, ["database", "redis"]);
 }
 
@@ -177,20 +177,20 @@ fn servers_that_die_in_turn_have_their_own_times() {
     world.run(600);
 
     let waves = world.impact(1).first_waves();
-    let facts = |it: &Casualty| {
+    let facts = |it: &DeadTarget| {
         (
             it.server,
             [it.failed, it.verdict.unwrap()].map(second_of),
             it.held_by,
         )
     };
-    let casualties: Vec<_> = waves
+    let dead_targets: Vec<_> = waves
         .iter()
-        .flat_map(|it| &it.casualties)
+        .flat_map(|it| &it.dead_targets)
         .map(facts)
         .collect();
     assert_eq!(
-        casualties,
+        dead_targets,
         [
             (Some(servers[0].into()), [32, 36], None),
             (Some(servers[1].into()), [132, 136], Some(Rule::Frozen)),

@@ -34,11 +34,11 @@ pub struct World {
     dead: BTreeSet<(ServiceName, RegionName)>,
     runs: BTreeMap<EndpointId, Run>,
     /// The last of each endpoint.
-    spells: BTreeMap<EndpointId, Spell>,
+    streaks: BTreeMap<EndpointId, Streak>,
     first_seen: BTreeMap<Topic, u64>,
 }
 
-struct Spell {
+struct Streak {
     number: u32,
     began: u64,
     ended: Option<u64>,
@@ -60,7 +60,7 @@ impl World {
             position: Position { term: 1, index: 1 },
             dead: BTreeSet::new(),
             runs: BTreeMap::new(),
-            spells: BTreeMap::new(),
+            streaks: BTreeMap::new(),
             first_seen: BTreeMap::new(),
         };
         for name in (0..services).map(name) {
@@ -197,9 +197,9 @@ impl World {
 
             let began = self.second - u64::from(run.count - 1) * 2;
             if is_dead && run.count == 3 {
-                self.spells.insert(
+                self.streaks.insert(
                     *id,
-                    Spell {
+                    Streak {
                         number: run.number,
                         began,
                         ended: None,
@@ -208,26 +208,26 @@ impl World {
                 );
             } else if !is_dead
                 && run.count == 2
-                && let Some(spell) = self.spells.get_mut(id)
+                && let Some(streak) = self.streaks.get_mut(id)
             {
-                spell.ended.get_or_insert(began);
+                streak.ended.get_or_insert(began);
             }
         }
     }
 
     fn timing(&self, node: NodeId) -> Timing {
         let age = |second| (self.second - second) * 1_000;
-        let spells = self.spells.iter().map(|(id, spell)| ReportedSpell {
+        let streaks = self.streaks.iter().map(|(id, streak)| ReportedStreak {
             endpoint: *id,
-            number: spell.number,
-            began_ago: age(spell.began),
-            end: spell.ended.map(|ended| (SpellEnd::Passed, age(ended))),
-            reason: spell.reason.clone(),
+            number: streak.number,
+            began_ago: age(streak.began),
+            end: streak.ended.map(|ended| (StreakEnd::Passed, age(ended))),
+            reason: streak.reason.clone(),
         });
         Timing {
             process: 1,
             seeing_for: Some(age(0)),
-            spells: spells.filter(|_| self.dissenter != Some(node)).collect(),
+            streaks: streaks.filter(|_| self.dissenter != Some(node)).collect(),
         }
     }
 

@@ -198,7 +198,7 @@ impl Cluster {
         };
         format!(
             "{} {} {}",
-            app.target().unwrap(),
+            app.primary().unwrap(),
             holder(LeaseKind::Writer),
             holder(LeaseKind::Jobs)
         )

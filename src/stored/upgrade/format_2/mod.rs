@@ -137,7 +137,7 @@ mod tests {
                         &open[of_switch]
                     }
                 };
-                assert_eq!(&to_json(&new.target()), decided("to", "active"));
+                assert_eq!(&to_json(&new.primary()), decided("to", "active"));
                 assert_eq!(&to_json(&new.share()), decided("share", "share"));
                 assert_eq!(to_json(&new.drift()), old["drift"]);
                 assert_eq!(new.error().is_none(), old["stalled"].is_null());
@@ -151,7 +151,7 @@ mod tests {
                     old["written"]
                 );
 
-                let is_delivered = new.target().is_some() && !new.is_only_observed();
+                let is_delivered = new.primary().is_some() && !new.is_only_observed();
                 let records = if is_delivered {
                     new.config().records.len()
                 } else {

@@ -3,31 +3,33 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use quorate_core::{EndpointId, Observation, Outcome, ReportedSpell, SpellEnd, Thresholds, millis};
+use quorate_core::{
+    EndpointId, Observation, Outcome, ReportedStreak, StreakEnd, Thresholds, millis,
+};
 
-/// How many spells of one endpoint wait for a leader. Older ones are dropped.
-const SPELLS_LIMIT: usize = 32;
+/// How many streaks of one endpoint wait for a leader. Older ones are dropped.
+const STREAKS_LIMIT: usize = 32;
 
 #[derive(Debug, Default)]
-pub(super) struct Spells {
-    /// The results in a row that would begin or end a spell: when the first was asked for, and how many there are.
+pub(super) struct Streaks {
+    /// The results in a row that would begin or end a streak: when the first was asked for, and how many there are.
     turning: Option<(Instant, u32)>,
     number: u32,
-    kept: VecDeque<Spell>,
+    kept: VecDeque<Streak>,
 }
 
 #[derive(Debug)]
-struct Spell {
+struct Streak {
     number: u32,
     began: Instant,
-    end: Option<(SpellEnd, Instant)>,
-    /// Empty once the state has heard of the spell, because its run had the reason then.
+    end: Option<(StreakEnd, Instant)>,
+    /// Empty once the state has heard of the streak, because its run had the reason then.
     reason: String,
     /// The last report that had it as it is now.
     sent_in: Option<u64>,
 }
 
-impl Spells {
+impl Streaks {
     pub fn observe(&mut self, observation: &Observation, started: Instant, thresholds: Thresholds) {
         let has_failed = observation.outcome == Outcome::Fail;
         if has_failed == self.kept.back().is_some_and(|last| last.end.is_none()) {
@@ -41,20 +43,20 @@ impl Spells {
         if has_failed && count >= thresholds.fall {
             self.begin(since, &observation.reason);
         } else if !has_failed && count >= thresholds.rise {
-            self.end(SpellEnd::Passed, since);
+            self.end(StreakEnd::Passed, since);
         } else {
             self.turning = Some((since, count));
         }
     }
 
     fn begin(&mut self, began: Instant, reason: &str) {
-        if self.kept.len() == SPELLS_LIMIT {
+        if self.kept.len() == STREAKS_LIMIT {
             // The state may know the first as going on, so it must hear of that end.
             self.kept.remove(1);
         }
         self.number = self.number.wrapping_add(1);
         self.kept.reserve_exact(1);
-        self.kept.push_back(Spell {
+        self.kept.push_back(Streak {
             number: self.number,
             began,
             end: None,
@@ -63,7 +65,7 @@ impl Spells {
         });
     }
 
-    pub fn end(&mut self, how: SpellEnd, at: Instant) {
+    pub fn end(&mut self, how: StreakEnd, at: Instant) {
         self.turning = None;
         if let Some(open) = self.kept.back_mut().filter(|last| last.end.is_none()) {
             open.end = Some((how, at));
@@ -73,25 +75,25 @@ impl Spells {
 
     /// The state has accepted this report. Returns whether there is more that it must accept.
     pub fn confirm(&mut self, seq: u64) -> bool {
-        self.kept.retain_mut(|spell| {
-            let is_known = spell.sent_in == Some(seq);
+        self.kept.retain_mut(|streak| {
+            let is_known = streak.sent_in == Some(seq);
             if is_known {
-                spell.reason = String::new();
+                streak.reason = String::new();
             }
-            !is_known || spell.end.is_none()
+            !is_known || streak.end.is_none()
         });
-        let is_open = |spell: &Spell| spell.sent_in.is_none_or(|sent_in| sent_in > seq);
+        let is_open = |streak: &Streak| streak.sent_in.is_none_or(|sent_in| sent_in > seq);
         self.kept.iter().any(is_open)
     }
 
     pub fn has_news(&self) -> bool {
-        self.kept.iter().any(|spell| spell.sent_in.is_none())
+        self.kept.iter().any(|streak| streak.sent_in.is_none())
     }
 
     /// A full report follows.
     pub fn send_again(&mut self) {
-        for spell in &mut self.kept {
-            spell.sent_in = None;
+        for streak in &mut self.kept {
+            streak.sent_in = None;
         }
     }
 
@@ -102,22 +104,29 @@ impl Spells {
         seq: u64,
         now: Instant,
         room: &mut usize,
-    ) -> Vec<ReportedSpell> {
+    ) -> Vec<ReportedStreak> {
         let age = |at| millis(now.saturating_duration_since(at));
         let mut news = vec![];
-        for spell in self.kept.iter_mut().filter(|spell| spell.sent_in.is_none()) {
-            let reported = ReportedSpell {
+        for streak in self
+            .kept
+            .iter_mut()
+            .filter(|streak| streak.sent_in.is_none())
+        {
+            let reported = ReportedStreak {
                 endpoint,
-                number: spell.number,
-                began_ago: age(spell.began),
-                end: spell.end.map(|(how, at)| (how, age(at))),
-                reason: spell.end.map(|_| spell.reason.clone()).unwrap_or_default(),
+                number: streak.number,
+                began_ago: age(streak.began),
+                end: streak.end.map(|(how, at)| (how, age(at))),
+                reason: streak
+                    .end
+                    .map(|_| streak.reason.clone())
+                    .unwrap_or_default(),
             };
             let Some(left) = room.checked_sub(reported.length()) else {
                 break;
             };
             *room = left;
-            spell.sent_in = Some(seq);
+            streak.sent_in = Some(seq);
             news.push(reported);
         }
         news

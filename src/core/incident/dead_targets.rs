@@ -10,7 +10,7 @@ use crate::incident::impact::{HELD_AFTER, Impact};
 use crate::incident::ledger::Ledger;
 use crate::incident::outages::Outages;
 use crate::incident::spans::Spans;
-use crate::incident::waves::{Casualty, Toll, WAVES_LIMIT};
+use crate::incident::waves::{DeadTarget, Toll, WAVES_LIMIT};
 use crate::incident::witnesses::Tested;
 use crate::model::names::{RegionName, millis};
 use crate::placement::target::TargetName;
@@ -32,7 +32,7 @@ pub(super) struct Scene<'a> {
 }
 
 impl Scene<'_> {
-    pub fn note_casualties(&self, impact: &mut Impact) {
+    pub fn note_dead_targets(&self, impact: &mut Impact) {
         let Some(waves) = &mut impact.waves else {
             return;
         };
@@ -54,7 +54,7 @@ impl Scene<'_> {
 
     fn count(&self, toll: &mut Toll, clock: Moment) {
         let span = toll.span.clone();
-        let casualties = &mut toll.casualties;
+        let dead_targets = &mut toll.dead_targets;
         let servers = self
             .outages
             .servers
@@ -62,16 +62,16 @@ impl Scene<'_> {
             .map(|(address, part)| (Some(*address), part));
         for (server, part) in servers.chain([(None, &self.outages.whole)]) {
             let died = first_within(part, &span).map(|at| clock.moved_to(at));
-            match (casualties.iter().position(|it| it.server == server), died) {
-                (Some(place), _) if casualties[place].failed.elapsed < self.from => {}
-                (Some(place), Some(died)) => casualties[place].failed = died,
-                (Some(place), None) => drop(casualties.remove(place)),
-                (None, Some(failed)) if server.is_none() || casualties.len() < SERVERS_LIMIT => {
-                    casualties.reserve_exact(1);
-                    casualties.push(Casualty {
+            match (dead_targets.iter().position(|it| it.server == server), died) {
+                (Some(place), _) if dead_targets[place].failed.elapsed < self.from => {}
+                (Some(place), Some(died)) => dead_targets[place].failed = died,
+                (Some(place), None) => drop(dead_targets.remove(place)),
+                (None, Some(failed)) if server.is_none() || dead_targets.len() < SERVERS_LIMIT => {
+                    dead_targets.reserve_exact(1);
+                    dead_targets.push(DeadTarget {
                         server,
                         failed,
-                        ..Casualty::default()
+                        ..DeadTarget::default()
                     });
                 }
                 (None, _) => {}
@@ -79,16 +79,16 @@ impl Scene<'_> {
         }
 
         // Probes take turns, so servers that die or recover together seem to do it one by one.
-        let whole = casualties
+        let whole = dead_targets
             .iter()
             .find(|it| it.server.is_none())
             .map(|it| it.failed.elapsed);
         let together = whole.map_or(0, |_| millis(self.service.detection_time(self.region)));
-        casualties.retain(|it| {
+        dead_targets.retain(|it| {
             it.server.is_none()
                 || whole.is_none_or(|whole| it.failed.elapsed.saturating_add(together) < whole)
         });
-        casualties.sort_by_key(|it| it.failed);
+        dead_targets.sort_by_key(|it| it.failed);
 
         let dead = self.outages.servers_in(&span);
         toll.is_worked_around = self.ledger.lives.iter().any(|life| {
@@ -98,43 +98,43 @@ impl Scene<'_> {
                 })
         });
 
-        for casualty in casualties {
-            if casualty.reason.is_empty() {
-                casualty.reason = self.reported_reason(casualty, &span).unwrap_or_default();
+        for target in dead_targets {
+            if target.reason.is_empty() {
+                target.reason = self.reported_reason(target, &span).unwrap_or_default();
             }
             if span.contains(&self.now.elapsed) {
-                self.follow_verdict(casualty);
+                self.follow_verdict(target);
             }
         }
     }
 
-    /// That of the spell which began nearest to the death.
-    fn reported_reason(&self, casualty: &Casualty, wave: &Range<u64>) -> Option<String> {
-        let died = casualty.failed.elapsed;
-        let own = self.ledger.spells.iter().filter(|spell| {
-            spell.counts
-                && !spell.reason.is_empty()
-                && spell.began < wave.end
-                && spell.end.is_none_or(|(_, end)| died < end)
-                && casualty
+    /// That of the streak which began nearest to the death.
+    fn reported_reason(&self, target: &DeadTarget, wave: &Range<u64>) -> Option<String> {
+        let died = target.failed.elapsed;
+        let own = self.ledger.streaks.iter().filter(|streak| {
+            streak.counts
+                && !streak.reason.is_empty()
+                && streak.began < wave.end
+                && streak.end.is_none_or(|(_, end)| died < end)
+                && target
                     .server
-                    .is_none_or(|address| spell.tested == Tested::Server(address))
+                    .is_none_or(|address| streak.tested == Tested::Server(address))
         });
         Some(
-            own.min_by_key(|spell| spell.began.abs_diff(died))?
+            own.min_by_key(|streak| streak.began.abs_diff(died))?
                 .reason
                 .to_string(),
         )
     }
 
-    fn follow_verdict(&self, casualty: &mut Casualty) {
+    fn follow_verdict(&self, target: &mut DeadTarget) {
         let Self {
             state,
             service,
             region,
             ..
         } = *self;
-        let current = match casualty.server {
+        let current = match target.server {
             Some(address) => service.address_verdict(region, address),
             None => service.verdicts().get(region),
         };
@@ -142,16 +142,16 @@ impl Scene<'_> {
             return;
         }
 
-        let verdict = *casualty.verdict.get_or_insert(self.now);
-        if casualty.reason.is_empty() {
-            let cause = match casualty.server {
+        let verdict = *target.verdict.get_or_insert(self.now);
+        if target.reason.is_empty() {
+            let cause = match target.server {
                 Some(address) => state.cause_of_server_failure(service, region, &[address].into()),
                 None => state.cause_of_failure(service, region),
             };
-            casualty.reason = cause.unwrap_or_default();
+            target.reason = cause.unwrap_or_default();
         }
-        if casualty.held_by.is_none() && self.now.since(verdict) >= HELD_AFTER {
-            casualty.held_by = casualty
+        if target.held_by.is_none() && self.now.since(verdict) >= HELD_AFTER {
+            target.held_by = target
                 .server
                 .and_then(|address| self.rule_that_keeps(address));
         }

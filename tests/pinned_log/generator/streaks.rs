@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::{EndpointId, Outcome, Report, ReportedSpell, SpellEnd, Timing};
+use quorate_core::{EndpointId, Outcome, Report, ReportedStreak, StreakEnd, Timing};
 
 use super::cluster::Cluster;
 
@@ -12,7 +12,7 @@ pub struct Witness {
     process: u64,
     /// `None` while it is blind.
     seeing_since: Option<u64>,
-    /// The spells that go on, each with its number and its beginning.
+    /// The streaks that go on, each with its number and its beginning.
     open: BTreeMap<EndpointId, (u32, u64)>,
     last_number: u32,
 }
@@ -22,7 +22,7 @@ pub fn restart_node(cluster: &mut Cluster) {
     cluster.witnesses.remove(&cluster.dice.pick(&nodes));
 }
 
-/// Adds the spells that the runs of the report begin and end.
+/// Adds the streaks that the runs of the report begin and end.
 pub fn add_timing(cluster: &mut Cluster, report: &mut Report) {
     let dice = cluster.dice.clone();
     let now = cluster.now;
@@ -41,14 +41,14 @@ pub fn add_timing(cluster: &mut Cluster, report: &mut Report) {
     let has_changed_sight = is_blind == witness.seeing_since.is_some();
     witness.seeing_since = (!is_blind).then(|| witness.seeing_since.unwrap_or(now));
 
-    let mut spells = vec![];
+    let mut streaks = vec![];
     for endpoint in &endpoints {
         let run = report.runs.iter().find(|run| run.endpoint == endpoint.id);
         let has_run =
             |outcome, least| run.is_some_and(|run| run.outcome == outcome && run.count >= least);
         let is_open = witness.open.contains_key(&endpoint.id);
 
-        // A spell may begin and end between two reports. No run shows it, so it has a reason of its own.
+        // A streak may begin and end between two reports. No run shows it, so it has a reason of its own.
         let is_unseen = !is_open && has_run(Outcome::Pass, 1) && dice.below(200) == 0;
         let begins = !is_open && !is_blind && (is_unseen || has_run(Outcome::Fail, endpoint.fall));
         if begins {
@@ -63,16 +63,16 @@ pub fn add_timing(cluster: &mut Cluster, report: &mut Report) {
         };
 
         let end = if is_blind {
-            Some(SpellEnd::SightLost)
+            Some(StreakEnd::SightLost)
         } else {
-            (is_unseen || has_run(Outcome::Pass, endpoint.rise)).then_some(SpellEnd::Passed)
+            (is_unseen || has_run(Outcome::Pass, endpoint.rise)).then_some(StreakEnd::Passed)
         };
         if end.is_some() {
             witness.open.remove(&endpoint.id);
         }
         if begins || end.is_some() || is_full {
             let began_ago = now - began;
-            spells.push(ReportedSpell {
+            streaks.push(ReportedStreak {
                 endpoint: endpoint.id,
                 number,
                 began_ago,
@@ -82,11 +82,11 @@ pub fn add_timing(cluster: &mut Cluster, report: &mut Report) {
         }
     }
 
-    if is_full || has_changed_sight || !spells.is_empty() {
+    if is_full || has_changed_sight || !streaks.is_empty() {
         report.timing = Some(Box::new(Timing {
             process: witness.process,
             seeing_for: witness.seeing_since.map(|since| now - since),
-            spells,
+            streaks,
         }));
     }
 }
