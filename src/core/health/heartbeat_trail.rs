@@ -47,6 +47,17 @@ pub(crate) struct RegionOutage {
     pub dead_for: Option<Duration>,
 }
 
+impl RegionOutage {
+    /// When the verdict would have come if the cluster had never lacked a leader. `now` and `died` are by the author's clock.
+    fn verdict_with_quorum(self, now: LogTime, gap: Duration, died: Option<LogTime>) -> LogTime {
+        let by_first_failure = self
+            .began_ago
+            .map(|ago| now.before(ago).after(self.confirmation).max(self.verdict));
+        let by_death = died.map(|died| died.after(self.confirmation));
+        earliest(self.verdict.after(gap), [by_first_failure, by_death])
+    }
+}
+
 /// A sample by the clock of its heartbeat's author.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Timeline {
@@ -128,59 +139,60 @@ impl Trail {
         failing: Option<LogTime>,
         region_outage: Option<RegionOutage>,
     ) {
-        let ArrivedHeartbeat { term, at, gap } = heartbeat;
         // A later heartbeat shows that the table had recovered.
         self.outage
-            .take_if(|(its, since)| failing.is_none() || (*its, *since) < (term, at));
-        let logged = self.outage.filter(|(its, _)| *its == term);
-        let logged = logged.map(|(_, since)| {
-            if since > at {
-                since
-            } else {
-                at.after(IN_FLIGHT)
-            }
-        });
+            .take_if(|began| failing.is_none() || *began < (heartbeat.term, heartbeat.at));
+        let logged_outage = self.logged_outage(heartbeat);
 
         // An author that logged no sample has no stamp. That of its predecessor gives a greater gap.
-        let author = self.stamps.iter().rfind(|it| it.term <= term).copied();
-        let gap = gap
+        let author = self
+            .stamps
+            .iter()
+            .rfind(|known| known.term <= heartbeat.term)
+            .copied();
+        let gap = heartbeat
+            .gap
             .or_else(|| gap_between(author?, stamp))
             // With a wrong time of day, the log still knows the lag.
-            .or_else(|| Some(logged?.since(stamp.at)))
+            .or_else(|| Some(logged_outage?.since(stamp.at)))
             // A heartbeat from the future is one of another cluster with the same name.
-            .filter(|gap| at <= stamp.at.after(*gap));
+            .filter(|gap| heartbeat.at <= stamp.at.after(*gap));
         let Some(gap) = gap else {
             return;
         };
-        self.stamps
-            .retain(|it| author.is_none_or(|author| author.term <= it.term));
+        if let Some(author) = author {
+            self.stamps.retain(|known| known.term >= author.term);
+        }
 
+        // Without a quorum nobody writes heartbeats, but the nodes go on probing. So the probes may know of an earlier death.
+        // A wrong time of day must not date it before what a predecessor has measured.
         let now = stamp.at.after(gap);
-        // Without a quorum nobody writes heartbeats, but the nodes go on probing.
-        let died = region_outage.and_then(|it| it.dead_for).map(|ago| {
-            // A wrong time of day must not take back what a predecessor has measured.
-            let predecessor = author.filter(|author| author.term < stamp.term);
-            let measured = predecessor.map_or(at, |it| it.at.max(at));
-            now.before(ago).max(measured).after(IN_FLIGHT)
-        });
-        let failing = failing.map(|since| earliest(since.after(gap), [logged, died]));
-        let down = region_outage.map(|it| {
-            let began = it
-                .began_ago
-                .map(|ago| now.before(ago).after(it.confirmation).max(it.verdict));
-            let confirmed = died.map(|died| died.after(it.confirmation));
-            (
-                it.verdict,
-                earliest(it.verdict.after(gap), [began, confirmed]),
-            )
-        });
-        self.outage = failing.map(|since| (term, since));
+        let predecessor = author.filter(|author| author.term < stamp.term);
+        let last_alive = predecessor.map_or(heartbeat.at, |sample| sample.at.max(heartbeat.at));
+        let died = region_outage
+            .and_then(|outage| outage.dead_for)
+            .map(|ago| now.before(ago).max(last_alive).after(IN_FLIGHT));
+
+        let failing = failing.map(|since| earliest(since.after(gap), [logged_outage, died]));
+        self.outage = failing.map(|since| (heartbeat.term, since));
         self.timeline = Some(Timeline {
             gap,
-            seen: at,
+            seen: heartbeat.at,
             failing,
-            down,
+            down: region_outage
+                .map(|outage| (outage.verdict, outage.verdict_with_quorum(now, gap, died))),
         });
+    }
+
+    /// When the outage after this heartbeat began, if an earlier sample has dated it.
+    fn logged_outage(&self, heartbeat: ArrivedHeartbeat) -> Option<LogTime> {
+        let (_, since) = self.outage.filter(|(term, _)| *term == heartbeat.term)?;
+        if since > heartbeat.at {
+            Some(since)
+        } else {
+            // The heartbeat whose write seemed to fail has arrived, so the table still lived then.
+            Some(heartbeat.at.after(IN_FLIGHT))
+        }
     }
 }
 

@@ -19,43 +19,44 @@ pub(super) struct Demand {
 ///
 /// A region's waits, its gates and `min_active` itself are rules, so that people can see them hold a switch.
 pub(super) fn regions(all: &[Target], least: usize) -> impl Iterator<Item = &Target> {
-    let whole = || all.iter().filter(|it| it.is_fit() && it.is_serving);
-    let surely = whole().filter(|it| it.health == Health::Up).count();
-    let perhaps = whole().count();
-    let fills_in = move |it: &Target| {
-        let others = if it.is_serving { surely } else { perhaps };
-        it.health == Health::Short && !it.is_drained() && others < least
+    let fit_and_serving = || {
+        all.iter()
+            .filter(|region| region.is_fit() && region.is_serving)
     };
-    all.iter().filter(move |it| it.is_fit() || fills_in(it))
+    let perhaps_up = fit_and_serving().count();
+    let surely_up = fit_and_serving()
+        .filter(|region| region.health == Health::Up)
+        .count();
+
+    // A region with too few servers fills in while the others are too few.
+    // An undecided region makes it neither leave nor join.
+    let fills_in = move |region: &Target| {
+        let others = if region.is_serving {
+            surely_up
+        } else {
+            perhaps_up
+        };
+        region.health == Health::Short && !region.is_drained() && others < least
+    };
+    all.iter()
+        .filter(move |region| region.is_fit() || fills_in(region))
 }
 
 /// The servers that one record should have.
 pub(super) fn servers(all: &[Server], demand: Demand) -> Vec<&Server> {
-    let fit = all.iter().filter(|it| it.target.is_fit());
+    // A fit server stays. It joins only when it has been up and clean for a while.
+    let fit = all.iter().filter(|server| server.target.is_fit());
     let (mut chosen, waiting): (Vec<_>, Vec<_>) =
-        fit.partition(|it| it.target.is_serving || it.is_steady && it.is_clean);
+        fit.partition(|server| server.target.is_serving || (server.is_steady && server.is_clean));
 
-    let serving = || all.iter().filter(|it| it.target.is_serving);
-    let has_gap =
-        serving().any(|it| it.target.health == Health::Down) || serving().next().is_none();
-    if has_gap && chosen.len() < demand.least {
+    // That wait must not leave the record short when a server dies.
+    let needs_replacement = needs_replacement(all);
+    if needs_replacement && chosen.len() < demand.least {
         chosen.extend(waiting);
     }
 
-    // It takes more to send a degraded server away than to keep it away, so servers that are equally bad do not take turns.
-    let others = chosen.len();
-    let clean = chosen.iter().filter(|it| it.is_clean).count();
-    let is_needed = |it: &&Server| {
-        if it.target.is_serving {
-            clean < demand.enough
-        } else {
-            others < demand.enough && it.is_steady || others == 0 && has_gap
-        }
-    };
-    let degraded = all
-        .iter()
-        .filter(|it| it.target.health == Health::Degraded && !it.target.is_drained());
-    chosen.extend(degraded.filter(is_needed));
+    let degraded = degraded_reserve(all, &chosen, demand, needs_replacement);
+    chosen.extend(degraded);
 
     let lacking = demand.least.saturating_sub(chosen.len());
     let may_return = demand.is_last_resort && chosen.is_empty();
@@ -63,17 +64,51 @@ pub(super) fn servers(all: &[Server], demand: Demand) -> Vec<&Server> {
     chosen
 }
 
+/// Whether the record has a dead server, or none yet.
+fn needs_replacement(all: &[Server]) -> bool {
+    let serving = || all.iter().filter(|server| server.target.is_serving);
+    serving().any(|server| server.target.health == Health::Down) || serving().next().is_none()
+}
+
+/// The degraded servers that the record needs beside the chosen ones.
+///
+/// One leaves only if enough clean servers remain, and returns only if the record is short.
+/// With one threshold for both, equally bad servers would take turns.
+fn degraded_reserve<'s>(
+    all: &'s [Server],
+    chosen: &[&Server],
+    demand: Demand,
+    needs_replacement: bool,
+) -> Vec<&'s Server> {
+    let clean = chosen.iter().filter(|server| server.is_clean).count();
+    let lacks_clean_servers = clean < demand.enough;
+    let is_short = chosen.len() < demand.enough;
+    let has_nothing_else = chosen.is_empty() && needs_replacement;
+
+    let is_needed = |server: &Server| {
+        if server.target.is_serving {
+            lacks_clean_servers
+        } else {
+            (is_short && server.is_steady) || has_nothing_else
+        }
+    };
+    all.iter()
+        .filter(|server| server.target.health == Health::Degraded && !server.target.is_drained())
+        .filter(|server| is_needed(server))
+        .collect()
+}
+
 /// The drained servers that could fill in. People may be at work on those that left long ago, so they come last.
 fn drained_reserve(all: &[Server], may_return: bool) -> Vec<&Server> {
-    let can_serve = |it: &Target| match it.health {
+    let can_serve = |target: &Target| match target.health {
         Health::Down => false,
-        Health::Undecided => it.is_serving,
-        Health::Up | Health::Short | Health::Degraded => it.is_serving || may_return,
+        Health::Undecided => target.is_serving,
+        Health::Up | Health::Short | Health::Degraded => target.is_serving || may_return,
     };
     let mut reserve: Vec<_> = all
         .iter()
-        .filter(|it| it.target.is_drained() && can_serve(&it.target))
+        .filter(|server| server.target.is_drained() && can_serve(&server.target))
         .collect();
-    reserve.sort_by_key(|it| Reverse((it.target.is_serving, it.target.drained_at)));
+    reserve.sort_by_key(|server| Reverse((server.target.is_serving, server.target.drained_at)));
     reserve
 }

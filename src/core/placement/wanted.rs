@@ -28,10 +28,13 @@ impl State {
         if let Some(least) = service.config().policy.min_active {
             let regions = service.config().regions.iter();
             let targets: Vec<_> = regions
-                .map(|it| self.region_target(service, it, primary))
+                .map(|region| self.region_target(service, region, primary))
                 .collect();
-            let chosen = choice::regions(&targets, least).map(|it| &it.name.region);
-            wanted.beside = chosen.filter(|it| *it != primary).cloned().collect();
+            let chosen = choice::regions(&targets, least).map(|target| &target.name.region);
+            wanted.beside = chosen
+                .filter(|region| *region != primary)
+                .cloned()
+                .collect();
         }
         self.with_servers(service, wanted)
     }
@@ -61,13 +64,14 @@ impl State {
         if !self.places_targets() {
             return service.arrival_in_v0(placement, cause);
         }
+
+        // With several active regions, a fit primary only gives up the lease. It keeps its traffic.
         let wanted = self.wanted_placement(service, to);
-        placement.beside.extend(
-            service
-                .primary()
-                .filter(|old| wanted.beside.contains(*old))
-                .cloned(),
-        );
+        if let Some(old) = service.primary()
+            && wanted.beside.contains(old)
+        {
+            placement.beside.insert(old.clone());
+        }
         self.with_servers(service, placement)
     }
 
@@ -114,25 +118,29 @@ impl State {
             is_last_resort: !service.needs_failover(&region.name),
         };
 
+        // Each record chooses for itself: a server may be dead over IPv6, and live over IPv4.
         let probed = region.probed_addresses();
         let mut left_out: BTreeSet<_> = region
             .addresses()
-            .filter(|it| service.is_server_drained(*it))
+            .filter(|address| service.is_server_drained(*address))
             .collect();
         let mut has_live_server = false;
         for family in region.servers_by_family() {
             let servers: Vec<_> = family
                 .iter()
-                .map(|it| self.server(service, region, *it))
+                .map(|address| self.server(service, region, *address))
                 .collect();
-            let is_watched = probed.is_empty() || family.iter().any(|it| probed.contains(it));
+            // Addresses that no probe tests prove nothing, unless the region's probes test none.
+            let is_watched =
+                probed.is_empty() || family.iter().any(|address| probed.contains(address));
             left_out.extend(family);
             for Server { target, .. } in choice::servers(&servers, demand) {
-                left_out.retain(|it| target.name.server != Some(*it));
+                left_out.retain(|address| target.name.server != Some(*address));
                 has_live_server |= is_watched && target.health != Health::Undecided;
             }
         }
 
+        // Without a server that is known to live, no choice is better than another, and a record is never emptied (invariant 5).
         if has_live_server {
             left_out
         } else if service.has_traffic(&region.name) {
@@ -148,8 +156,13 @@ impl ServiceState {
     pub fn regions_on(&self, to: &RegionName, cause: &Cause) -> Placement {
         let mut placement = Placement::whole(to);
         if let (Some(before), Some(least)) = (self.placement(), self.config().policy.min_active) {
-            placement.beside = before.active().filter(|it| *it != to).cloned().collect();
+            placement.beside = before
+                .active()
+                .filter(|region| *region != to)
+                .cloned()
+                .collect();
             placement.dropped.clone_from(&before.dropped);
+            // The old primary leaves with this decision, unless too few regions would remain.
             if cause.departure().is_some() && placement.beside.len() >= least {
                 placement.remove(&before.primary);
             }
@@ -157,15 +170,21 @@ impl ServiceState {
         placement
     }
 
-    /// See [`Placement::awaits_failover`]. The mark alone needs a decision only when no failover can come any more.
+    /// Whether the primary [awaits its failover](Placement::awaits_failover) if the records leave out these servers.
     fn awaits_failover_without(&self, primary: &RegionName, left_out: &BTreeSet<IpAddr>) -> bool {
-        let Some(present) = self.placement().filter(|it| it.primary == *primary) else {
+        let Some(present) = self
+            .placement()
+            .filter(|present| present.primary == *primary)
+        else {
             return false;
         };
-        if left_out == present.dropped_in(primary) {
-            present.awaits_failover && (self.is_live(primary) || self.needs_failover(primary))
-        } else {
-            !left_out.is_empty() && self.needs_failover(primary)
+        if left_out != present.dropped_in(primary) {
+            return !left_out.is_empty() && self.needs_failover(primary);
         }
+
+        // The records stay as they are, so a change of this answer would cost a decision of its own.
+        // That is worth it only when the primary is down and no other region could take over.
+        let has_no_way_out = !self.is_live(primary) && !self.needs_failover(primary);
+        present.awaits_failover && !has_no_way_out
     }
 }
