@@ -239,7 +239,7 @@ pub mod trial;
 pub use quorate_actions as actions;
 pub use quorate_api as api;
 pub use quorate_aws as aws;
-pub use quorate_base::{dns, runtime, secret, settings, text_file, tls};
+pub use quorate_base::{dns, problem, runtime, secret, settings, text_file, tls};
 pub use quorate_cli as cli;
 pub use quorate_config as config;
 pub use quorate_core as core;

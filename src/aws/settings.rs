@@ -6,7 +6,7 @@ use crate::{Keys, Settings};
 use quorate_base::secret::Environment;
 use quorate_base::settings::secret::{is_written, secret};
 use quorate_base::settings::{Table, Value};
-use quorate_core::validate::url;
+use quorate_base::url;
 
 /// Reads them from any table.
 pub fn aws(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Settings> {

@@ -15,7 +15,8 @@ use rustls::{ClientConfig, RootCertStore};
 use rustls_platform_verifier::BuilderVerifierExt;
 
 use crate::runtime::unix_time;
-use quorate_core::{human_duration, innermost, validate::url};
+use crate::url;
+use quorate_core::{human_duration, innermost};
 
 /// The longest answer that is accepted, in bytes. Normal answers have a few hundred to a few thousand.
 pub const BODY_LIMIT: usize = 256 * 1024;

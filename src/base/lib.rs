@@ -3,19 +3,21 @@
 //! | module | contents |
 //! |---|---|
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
-//! | [`text_file`], [`settings`] | files that people write: their encodings; the reader of TOML, which reports every mistake at once |
+//! | [`text_file`], [`settings`], [`problem`] | files that people write: their encodings; the reader of TOML, which reports every mistake at once |
 //! | [`tls`], [`secret`] | certificates and identities; credentials that never get printed |
 //! | [`node_user`], [`permissions`], [`shell`] | the user that a node runs as; commands that give it access to its files |
 //! | [`dns`] | the DNS protocol: messages, TSIG signatures, questions to authoritative nameservers |
-//! | [`http`], [`signature`], [`process`] | calls to other people's servers and programs |
+//! | [`http`], [`url`], [`headers`], [`signature`], [`process`] | calls to other people's servers and programs |
 
 pub mod dns;
 #[cfg(feature = "testing")]
 #[path = "../../tests/fuzz/targets/target.rs"]
 pub mod fuzz;
+pub mod headers;
 pub mod http;
 pub mod node_user;
 pub mod permissions;
+pub mod problem;
 pub mod process;
 pub mod runtime;
 pub mod secret;
@@ -24,3 +26,4 @@ pub mod shell;
 pub mod signature;
 pub mod text_file;
 pub mod tls;
+pub mod url;

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use quorate_base::problem::{Path, Warning};
 use quorate_base::secret::{Environment, Secret};
 use quorate_base::settings::Table;
 use quorate_base::settings::absolute;
 use quorate_base::settings::secret::{is_written, secret, secrets};
-use quorate_core::validate::{Path, Warning};
 
 const PASSWORD: &str = "http_password";
 const TOKEN: &str = "http_token";

@@ -21,17 +21,18 @@ pub use dynamodb::DynamodbSection;
 pub use http_access::{HttpAccess, HttpTls};
 
 use quorate_actions::Definitions;
+use quorate_base::problem::{self, Problem, Warning};
 use quorate_base::runtime::telemetry::{LogFormat, LogSection};
 use quorate_base::secret::Environment;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::settings::{Document, MAX_BYTES, Table, Value, absolute};
-use quorate_base::{permissions, text_file};
-use quorate_core::validate::{self, ProbeDraft, Problem, Warning, url};
+use quorate_base::{permissions, text_file, url};
 use quorate_core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use quorate_notify::Channel;
 use quorate_probe::access::{self, ProbeAccess};
 use quorate_probe::networks::{self, Networks};
 use quorate_providers::config::ProviderConfig;
+use quorate_service_file::validate::ProbeDraft;
 use quorate_stored::recording::Retention;
 
 /// The configuration of one node.
@@ -240,7 +241,7 @@ fn controls(
     drafts: &[ProbeDraft],
     warnings: &mut Vec<Diagnostic>,
 ) -> Option<Vec<Probe>> {
-    let list = validate::Path::default().key("control");
+    let list = problem::Path::default().key("control");
     if drafts.is_empty() {
         let message =
             "without [[control]] a node tells its own isolation from an outage by its peers alone"
@@ -271,7 +272,7 @@ fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
             .and_then(|target| target.host.parse().ok());
         let refusal = address.and_then(|address| config.probes.check(address).err());
         if let Some(message) = refusal.or_else(|| config.probe_access.find(&control.check).err()) {
-            let path = validate::Path::default().key("control").index(i);
+            let path = problem::Path::default().key("control").index(i);
             problems.push(Problem {
                 path,
                 message,

@@ -11,7 +11,7 @@
 //!
 //! | folder | contents |
 //! |---|---|
-//! | `model`, `validate` | what an operator configures, and its validation |
+//! | `model` | what an operator configures |
 //! | `health` | what the nodes observe, and the verdicts that follow |
 //! | `placement` | where traffic belongs: which regions, and which of their servers |
 //! | `decision` | each move towards that: why, and whether it is allowed |
@@ -45,7 +45,6 @@ mod status;
 mod steps;
 #[cfg(test)]
 mod tests;
-pub mod validate;
 mod writer;
 
 pub use self::decision::cause::Cause;
@@ -108,8 +107,8 @@ pub use self::model::record::{
 };
 pub use self::model::service::{
     Access, Check, DatabaseCheck, DnsCheck, DriftPolicy, DynamodbCheck, Failback, Family,
-    GateUnknown, GrpcCheck, HttpCheck, LEASE, LONGEST_TIME, Policy, Practice, Probe, Quorum,
-    RecordConflict, Region, Scalar, Service, Table, Target, TcpCheck, Tls,
+    GateUnknown, GrpcCheck, HttpCheck, LEASE, LONGEST_TIME, PUBLICATION_LIMIT, Policy, Practice,
+    Probe, Quorum, RecordConflict, Region, Scalar, Service, Table, Target, TcpCheck, Tls,
 };
 pub use self::model::shared::Shared;
 pub use self::model::shared_map::SharedMap;

@@ -14,12 +14,12 @@ use rustls::RootCertStore;
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::CertificateDer;
 
+use quorate_base::headers::is_reserved_header;
 use quorate_base::secret::{Environment, read_private};
 use quorate_base::settings::secret::{is_written, secret};
 use quorate_base::settings::{Table, Value, absolute};
 use quorate_base::tls::pem;
-use quorate_core::validate::is_reserved_header;
-use quorate_core::validate::url::{self, Url};
+use quorate_base::url::{self, Url};
 use quorate_core::{AccessName, Check, DomainName, Target};
 
 /// The authority that every node has: the system's own store.

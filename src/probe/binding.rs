@@ -5,8 +5,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use crate::access::Binding;
+use quorate_base::url::{self, Url};
 use quorate_core::Check;
-use quorate_core::validate::url::{self, Url};
 
 /// What a binding asks of a probe.
 #[derive(Debug, PartialEq, Eq)]
@@ -84,8 +84,8 @@ fn asks_for(check: &Check, verified: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_base::problem::Path;
     use quorate_base::settings::Document;
-    use quorate_core::validate::Path;
     use quorate_service_file as service_file;
 
     fn permit_of(place: &str, probe: &str) -> Permit {

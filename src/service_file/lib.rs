@@ -1,6 +1,6 @@
 //! The service file: TOML to [`Draft`] to [`Service`].
 //!
-//! All problems are reported at once, each with its line. This module knows only the syntax; [`quorate_core::validate`] decides
+//! All problems are reported at once, each with its line. This module knows only the syntax; [`mod@validate`] decides
 //! what a file means.
 
 pub mod difference;
@@ -11,17 +11,20 @@ mod policy;
 pub mod samples;
 pub mod schema;
 pub mod starter;
+pub mod validate;
 
 use std::collections::BTreeMap;
 
 use toml::de::DeValue;
 
+use crate::validate::{
+    DnsDraft, Draft, GateDraft, GuardDraft, ItemDraft, ProbeDraft, QueryDraft, RecordDraft,
+    RegionDraft, StatusDraft, StepDraft, TableDraft,
+};
+use quorate_base::headers::is_secret_header;
+use quorate_base::problem::{Path, Problem, Warning};
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::settings::{Document, Table, Value};
-use quorate_core::validate::{
-    DnsDraft, Draft, GateDraft, GuardDraft, ItemDraft, Path, ProbeDraft, Problem, QueryDraft,
-    RecordDraft, RegionDraft, StatusDraft, StepDraft, TableDraft, Warning, is_secret_header,
-};
 use quorate_core::{Bounds, Number, Policy, RecordConflict, Region, Scalar, Service};
 
 /// Reads a service file. Also returns warnings.

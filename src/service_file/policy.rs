@@ -1,7 +1,7 @@
 //! Reads `[policy]`: each key of [`POLICY_KEYS`], as the type that its row names.
 
+use crate::validate::{POLICY_KEYS, PolicyDraft, PracticeDraft, Values, Written};
 use quorate_base::settings::{Table, Value};
-use quorate_core::validate::{POLICY_KEYS, PolicyDraft, PracticeDraft, Values, Written};
 
 use super::outdated;
 

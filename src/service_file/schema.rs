@@ -1,6 +1,6 @@
 //! The JSON Schema of service files, for editors. Tests hold its keys and defaults against the reader.
 //!
-//! Its keys of `[policy]` are generated from [`quorate_core::validate::POLICY_KEYS`].
+//! Its keys of `[policy]` are generated from [`crate::validate::POLICY_KEYS`].
 
 use std::sync::LazyLock;
 

@@ -7,9 +7,10 @@ use super::expectation::Expectation;
 use super::server::{Access, header_name};
 use super::template::{Escape, Template, Values, look_up};
 use crate::question::Question;
+use quorate_base::headers::is_secret_header;
 use quorate_base::http::BaseUrl;
 use quorate_base::settings::{Table, Value};
-use quorate_core::validate::{is_secret_header, url};
+use quorate_base::url;
 
 const JSON: &str = "application/json";
 

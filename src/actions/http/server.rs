@@ -8,11 +8,11 @@ use rustls::RootCertStore;
 
 use super::template::Values;
 use crate::redaction::Redaction;
+use quorate_base::headers::is_reserved_header;
 use quorate_base::http::{self, BaseUrl};
 use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, Value, absolute};
 use quorate_base::tls::pem;
-use quorate_core::validate::is_reserved_header;
 
 /// How long a connection may take. Each request sets its own time for the rest.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

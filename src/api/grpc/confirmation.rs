@@ -19,6 +19,7 @@ use quorate_core::{Hash, ProviderName, Record, Refusal, Service, Version};
 use quorate_inspect::InspectionRequest;
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
+use quorate_service_file::validate::keys_of_version_1;
 use quorate_stored::upgrade::names::grpc::confirms_unread_records;
 
 /// How long the other nodes may take to name their providers.
@@ -88,7 +89,7 @@ pub(super) fn require_version(cluster: &dyn Cluster, service: &Service) -> Resul
     if version >= Version::V1 {
         return Ok(());
     }
-    let keys = service.keys_of_version_1();
+    let keys = keys_of_version_1(service);
     let Some(key) = keys.first() else {
         return Ok(());
     };

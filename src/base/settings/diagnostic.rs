@@ -4,7 +4,7 @@ use std::{fmt, ops::Range};
 
 use serde::{Serialize, Serializer};
 
-use quorate_core::validate::Path;
+use crate::problem::Path;
 use quorate_core::{is_unprintable, printable};
 
 /// Further problems are only counted.

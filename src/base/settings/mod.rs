@@ -20,8 +20,10 @@ pub use value::{Value, absolute};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::headers::is_secret_header;
+use crate::problem::{Path, Problem, Segment, Warning};
 use crate::settings::diagnostic::{Diagnostic, Problems};
-use quorate_core::validate::{Path, Problem, Segment, Warning, is_secret_header, url};
+use crate::url;
 
 /// Further problems are only counted, so that a hostile file costs little.
 const MAX_KEPT: usize = 1_000;

@@ -7,8 +7,9 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::{Document, Value};
+use crate::headers::is_secret_header;
+use crate::problem::Path;
 use quorate_core::clip;
-use quorate_core::validate::{Path, is_secret_header};
 
 /// If none of these keys is written, the message is reported.
 #[derive(Debug)]

@@ -5,7 +5,8 @@ use std::{fmt, path::PathBuf, time::Duration};
 use toml::{Spanned, de::DeValue};
 
 use super::{Document, Table};
-use quorate_core::{clip, validate::Path};
+use crate::problem::Path;
+use quorate_core::clip;
 
 /// One value, being read.
 #[derive(Debug, Clone)]

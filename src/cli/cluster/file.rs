@@ -12,9 +12,10 @@ use super::wanted::Wanted;
 use crate::failure::{Exit, Failure};
 use crate::files::{expand_home, read_text};
 use crate::setup::node_file::with_port;
+use quorate_base::problem::{self, Problem};
 use quorate_base::settings::diagnostic::Problems;
 use quorate_base::settings::{Document, Table};
-use quorate_core::validate::{self, Problem, url};
+use quorate_base::url;
 use quorate_core::{ClusterId, Site};
 
 pub(super) const NAME: &str = "cluster.toml";
@@ -94,7 +95,7 @@ impl ClusterFile {
 }
 
 /// How many segments of a path the settings have.
-fn closeness(settings: &Settings, path: &validate::Path) -> usize {
+fn closeness(settings: &Settings, path: &problem::Path) -> usize {
     let shared = |key: &Key| {
         key.path()
             .0

@@ -12,10 +12,10 @@ use crate::context::Context;
 use crate::failure::{Exit, Failure, usage};
 use crate::files::{self, cannot, read_text};
 use crate::pki::CA_DAYS;
+use quorate_base::problem;
 use quorate_base::secret::Secret;
 use quorate_base::settings::Document;
 use quorate_base::tls::{Identity, Role, pem, pki};
-use quorate_core::validate;
 use quorate_core::{ClusterId, NodeId, Site};
 use quorate_proto::v1;
 
@@ -289,7 +289,7 @@ impl Inventory {
             if !document.has("nodes") {
                 return Ok(());
             }
-            document.with_values(&[(validate::Path::default().key("nodes"), nodes)])
+            document.with_values(&[(problem::Path::default().key("nodes"), nodes)])
         } else {
             format!(
                 "nodes = {nodes}\nca = \"{cluster}/ca.crt\"\ncert = \"{cluster}/admin-{person}.crt\"\nkey = \"{cluster}/admin-{person}.key\"\n"

@@ -19,8 +19,8 @@ use crate::failure::{Exit, Failure, usage};
 use crate::lease_holders::Databases;
 use crate::output::Screen;
 use crate::setup::node_file;
+use quorate_base::problem::Path;
 use quorate_base::settings::Document;
-use quorate_core::validate::Path;
 use quorate_core::{NodeId, Site};
 use quorate_proto::v1::{self, ListMembersResponse, MemberRole};
 

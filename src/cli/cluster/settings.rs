@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use toml::{Table, Value};
 
+use quorate_base::headers::is_secret_header;
+use quorate_base::problem::{Path, Segment};
 use quorate_base::settings::{diagnostic::Problems, plain_table};
-use quorate_core::validate::{Path, Segment, is_secret_header, url};
+use quorate_base::url;
 
 /// The keys of `[node]` that belong to the machine, as `[tls]` does. The cluster file has none of them.
 const IDENTITY: [&str; 6] = ["cluster", "id", "site", "data", "listen", "advertise"];

@@ -11,10 +11,10 @@ use super::host::{DATA, ETC};
 use super::settings::{Key, Settings};
 use crate::files::expand_home;
 use crate::setup::node_file::{listen, secret_file};
+use quorate_base::problem::{self, Problem};
 use quorate_base::text_file;
 use quorate_config as config;
 use quorate_core::NodeId;
-use quorate_core::validate::{self, Problem};
 
 /// The largest files that are copied, in bytes.
 const TEXT_LIMIT: u64 = 1 << 20;
@@ -77,7 +77,7 @@ impl Wanted {
         match wanted.check() {
             Ok(found) => problems.extend(found),
             Err(error) => problems.push(problem(
-                validate::Path::default(),
+                problem::Path::default(),
                 format!("no temporary file for the check: {error}"),
             )),
         }
@@ -121,7 +121,7 @@ impl Wanted {
         };
 
         // What is only on the node is missing here, and so is all that would be read from it.
-        let follows_from = |path: &validate::Path, key: &Key| {
+        let follows_from = |path: &problem::Path, key: &Key| {
             let table = Key(key.0[..key.0.len().min(2)].to_vec()).path();
             let is_written = settings.0.keys().any(|it| it.path() == *path);
             *path == key.path()
@@ -151,7 +151,7 @@ impl Wanted {
     }
 }
 
-fn problem(path: validate::Path, message: String) -> Problem {
+fn problem(path: problem::Path, message: String) -> Problem {
     Problem {
         path,
         message,

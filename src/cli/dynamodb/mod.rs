@@ -13,8 +13,8 @@ use super::failure::{Exit, Failure};
 use super::output::Screen;
 use quorate_aws::dynamodb::DynamoDb;
 use quorate_aws::{Access, AwsError, SET_THE_CLOCK, Settings};
+use quorate_base::url;
 use quorate_core::Table;
-use quorate_core::validate::url;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -17,7 +17,7 @@ use serde_json::json;
 use super::failure::{Exit, Failure, usage};
 use super::files::read_text;
 use super::output::Screen;
-use quorate_core::validate::url::{self, Url};
+use quorate_base::url::{self, Url};
 use quorate_core::{
     Check, DomainName, RecordType, RecordValue, Region, RegionName, Service, ServiceName, Target,
     ValuesByType, WatchedDns,

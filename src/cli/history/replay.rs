@@ -14,9 +14,10 @@ use crate::connect;
 use crate::failure::{Exit, Failure};
 use crate::files::{cannot, read_text};
 use crate::output::{Output, Screen, ms, printable, table};
+use quorate_base::problem;
 use quorate_base::settings::Document;
 use quorate_base::settings::diagnostic::Diagnostic;
-use quorate_core::{RegionName, ServiceName, validate};
+use quorate_core::{RegionName, ServiceName};
 use quorate_history::replay::{
     self, CandidateError, CandidatePolicies, Options, Outage, PolicyOutcome, ReplayError, Report,
     Source, SwitchLine,
@@ -172,7 +173,7 @@ pub fn outages_of(text: &str) -> Result<Vec<Outage>, String> {
             describe(&Diagnostic::at(
                 text,
                 span,
-                validate::Path::default(),
+                problem::Path::default(),
                 error.message().to_owned(),
                 None,
             ))

@@ -13,7 +13,7 @@ use crate::local_probes::{LocalProbes, Tried, service_of};
 use crate::lookup::LookupOptions;
 use crate::output::{Output, Screen};
 use crate::{files, terminal};
-use quorate_core::validate::url::{self, Url};
+use quorate_base::url::{self, Url};
 use quorate_core::{DomainName, ProviderName, RecordType, RegionName, ServiceName, Target};
 use quorate_proto::errors::Violation;
 use quorate_service_file::starter::{self, Starter, StarterProbe, StarterRegion, Values};

@@ -91,7 +91,8 @@ impl DomainName {
     ///
     /// No record has the label `_quorate`, so no two names share a fence. A `*` in the middle of a name is refused by providers, and
     /// read as a pattern by their policies.
-    pub(crate) fn fence_name(&self) -> Self {
+    #[must_use]
+    pub fn fence_name(&self) -> Self {
         Self(match self.wildcard_parent() {
             Some(parent) => format!("{WILDCARD_FENCE_LABEL}.{FENCE_LABEL}.{parent}"),
             None => format!("{FENCE_LABEL}.{self}"),

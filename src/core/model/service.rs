@@ -1,6 +1,6 @@
 //! A validated service: what fails over as one.
 //!
-//! [`Draft::validate`](crate::validate::Draft::validate) is the only way to a [`Service`]. The state checks only the times in it again,
+//! The reader of service files is the only way to a [`Service`]. The state checks only the times in it again,
 //! because a time that is too long would stop every node.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ pub const LONGEST_TIME: Duration = Duration::from_hours(366 * 24);
 pub const LEASE: Duration = Duration::from_secs(30);
 
 /// How long the nameservers may take to answer a switch, unless the policy says otherwise.
-pub(crate) const PUBLICATION_LIMIT: Duration = Duration::from_mins(1);
+pub const PUBLICATION_LIMIT: Duration = Duration::from_mins(1);
 
 /// Records, regions in order of preference, and a policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,7 +208,7 @@ impl Region {
     }
 
     /// How many of its tested addresses share a record, at most. The IPv4 and the IPv6 address of one server share none.
-    pub(crate) fn most_tested_in_a_record(&self) -> usize {
+    pub fn most_tested_in_a_record(&self) -> usize {
         let tested = self.tested_addresses();
         let ipv4 = tested.iter().filter(|address| address.is_ipv4()).count();
         ipv4.max(tested.len() - ipv4)
@@ -550,7 +550,7 @@ pub struct DatabaseCheck {
     pub region: RegionName,
 }
 
-/// When the cluster switches a service. Each field comes from a row of [`POLICY_KEYS`](crate::validate::POLICY_KEYS).
+/// When the cluster switches a service. Each field comes from a row of `POLICY_KEYS`, in the reader of service files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     /// Consecutive failures that make a site's opinion down.

@@ -10,8 +10,8 @@ use super::ground_truth::GroundTruth;
 use super::judge::{Judge, RealOutage};
 use super::policy_run::PolicyRun;
 use super::recorded_history::{AuthorisedSwitch, RecordedHistory, Targets, median};
-use quorate_core::validate::POLICY_KEYS;
 use quorate_core::{Placement, Policy, ServiceName, millis as ms};
+use quorate_service_file::validate::POLICY_KEYS;
 
 /// The result of a replay.
 #[derive(Debug, Clone, Serialize)]

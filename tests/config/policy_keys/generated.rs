@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::core::validate::{
+use quorate::core::{file_duration, human_duration, join};
+use quorate::service_file::validate::{
     Fallback, MAX_REGIONS, MAX_WINDOWS, Need, POLICY_KEYS, PolicyKey, Values,
 };
-use quorate::core::{file_duration, human_duration, join};
 use serde_json::json;
 
 use crate::config::{assert_golden, read};

@@ -7,8 +7,8 @@ use service_file_writer::write;
 
 use quorate_base::fuzz::{Target, assert_round_trip};
 use quorate_base::tls::{Identity, pki};
+use quorate_base::url;
 use quorate_config as config;
-use quorate_core::validate::url;
 use quorate_core::{
     Check, ClusterId, DomainName, DriftPolicy, Failback, Fence, GateUnknown, HttpCheck, Policy,
     Probe, Quorum, Record, RecordType, RecordValue, Region, RegionName, Rule, Scalar, Service,

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use super::access::{self, tls, url_without_secret};
 use super::fields::{ProbeDraft, StatusDraft};
-use super::problem::{Findings, Path};
+use super::findings::Findings;
 use super::texts::{MAX_MATCHES, MAX_TEXT, headers, parsed, text};
-use super::url;
-use crate::model::bounds::{Bounds, Number};
-use crate::model::service::HttpCheck;
-use crate::model::text::clip;
+use quorate_base::problem::Path;
+use quorate_base::url;
+use quorate_core::{Bounds, HttpCheck, Number, clip};
 
 const MAX_REDIRECTS: u8 = 10;
 

@@ -7,23 +7,21 @@
 mod access;
 mod database_probe;
 mod fields;
+mod findings;
 mod gate;
 mod guard;
 mod http;
 mod mode;
 mod policy;
 mod probe;
-mod problem;
 mod record;
 mod region;
 mod sets;
 mod step;
 mod table;
 mod texts;
-pub mod url;
 mod watched_dns;
 
-pub use self::access::{is_reserved_header, is_secret_header};
 pub use self::fields::{
     DnsDraft, Draft, GateDraft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS,
     MAX_VALUES, MAX_WINDOWS, PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, RecordDraft,
@@ -31,12 +29,12 @@ pub use self::fields::{
 };
 pub use self::policy::key::{Fallback, Need, PolicyKey, Values};
 pub use self::policy::keys::POLICY_KEYS;
-pub use self::problem::{Path, Problem, Segment, Warning};
+pub use self::policy::keys_of_version_1;
 
+use self::findings::Findings;
 use self::mode::Mode;
-use self::problem::Findings;
-use crate::model::names::ServiceName;
-use crate::model::service::{Policy, Probe, Region, Service};
+use quorate_base::problem::{Path, Problem, Warning};
+use quorate_core::{Policy, Probe, Region, Service, ServiceName};
 
 impl Draft {
     /// The service that this draft describes, and what is allowed in it but worth knowing.

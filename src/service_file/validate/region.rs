@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::fields::{MAX_REGIONS, MAX_VALUES, RegionDraft};
-use super::problem::{Findings, Path};
+use super::findings::Findings;
 use super::record::Records;
 use super::{probe, table};
-use crate::model::names::RegionName;
-use crate::model::record::{RecordType, RecordValue};
-use crate::model::service::{Check, Probe, Region, Table};
+use quorate_base::problem::Path;
+use quorate_core::{Check, Probe, RecordType, RecordValue, Region, RegionName, Table};
 
 type Values = BTreeMap<RecordType, BTreeSet<RecordValue>>;
 

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::model::service::{Policy, Region, Service};
 use crate::validate::fields::Written;
-use crate::validate::problem::{Findings, Path, word};
+use crate::validate::findings::{Findings, word};
+use quorate_base::problem::Path;
+use quorate_core::{Policy, Region, Service};
 
 /// All that Quorate knows of one key of `[policy]`.
 #[derive(Debug)]

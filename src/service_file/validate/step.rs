@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::fields::{Draft, StepDraft};
+use super::findings::{Findings, word};
 use super::mode::Mode;
-use super::problem::{Findings, Path, word};
-use crate::model::names::StepName;
-use crate::model::step::{InOutage, Step, StepPhase, Work};
+use quorate_base::problem::Path;
+use quorate_core::{InOutage, Step, StepName, StepPhase, Work};
 
 const MAX_STEPS: usize = 32;
 const TIMEOUT: Duration = Duration::from_mins(1);

@@ -1,10 +1,11 @@
 //! The rules for `mode`: whether Quorate writes a service's records, only reads them, or has none.
 
 use super::fields::Draft;
+use super::findings::Findings;
 use super::policy::key::Need;
 use super::policy::keys::POLICY_KEYS;
-use super::problem::{Findings, Path};
-use crate::model::text::clip;
+use quorate_base::problem::Path;
+use quorate_core::clip;
 
 /// What Quorate does with its decisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

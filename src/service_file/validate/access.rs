@@ -5,33 +5,17 @@
 use std::time::Duration;
 
 use super::fields::{Draft, ProbeDraft};
-use super::problem::{Findings, Path, Problem};
+use super::findings::Findings;
 use super::texts::{headers, parsed};
-use super::url;
-use crate::model::names::AccessName;
-use crate::model::service::{Access, LONGEST_TIME, Tls};
-use crate::model::text::clip;
+use quorate_base::headers::{is_credential, is_reserved_header, is_secret_header};
+use quorate_base::problem::{Path, Problem};
+use quorate_base::url;
+use quorate_core::{Access, AccessName, LONGEST_TIME, Tls, clip};
 
 const MAX_VALIDITY: Duration = LONGEST_TIME;
 /// How many secrets one probe may send.
 const MAX_SECRETS: usize = 8;
 const SECRET_HINT: &str = "put it under [probes.secret.NAME] into each node's node.toml, and write secrets = [\"NAME\"] here";
-
-/// Request headers that carry credentials, and that no answer has.
-const CREDENTIALS: [&str; 12] = [
-    "api-key",
-    "apikey",
-    "authorization",
-    "cf-access-client-id",
-    "cf-access-client-secret",
-    "cookie",
-    "oh-dear-health-check-secret",
-    "private-token",
-    "proxy-authorization",
-    "x-access-token",
-    "x-api-key",
-    "x-auth-token",
-];
 
 /// Other headers that only requests have.
 const OF_REQUESTS: [&str; 6] = [
@@ -42,35 +26,6 @@ const OF_REQUESTS: [&str; 6] = [
     "referer",
     "user-agent",
 ];
-
-/// Whether the probe itself decides this header (in lower case), because it frames the request.
-pub fn is_reserved_header(name: &str) -> bool {
-    const RESERVED: [&str; 9] = [
-        "connection",
-        "content-length",
-        "expect",
-        "host",
-        "keep-alive",
-        "te",
-        "trailer",
-        "transfer-encoding",
-        "upgrade",
-    ];
-    RESERVED.contains(&name) || name.starts_with("proxy-")
-}
-
-/// Whether this is a credential of a request, wherever it stands.
-fn is_credential(name: &str, value: &str) -> bool {
-    let (name, value) = (name.to_ascii_lowercase(), value.trim().to_ascii_lowercase());
-    let has_scheme = value.starts_with("bearer ") || value.starts_with("basic ");
-    CREDENTIALS.contains(&name.as_str()) || has_scheme && !name.ends_with("authenticate")
-}
-
-/// Whether a header's value may be a secret. No message may repeat such a line.
-pub fn is_secret_header(name: &str, value: &str) -> bool {
-    is_credential(name, value)
-        || url::is_secret_name(name) && !name.eq_ignore_ascii_case("idempotency-key")
-}
 
 impl Draft {
     /// Request headers under `headers`, which checks the answer. They are no part of [`Self::validate`], because the files in

@@ -1,9 +1,9 @@
 //! The rules for `database_probe`. It is a key of the policy, and becomes a probe of each region.
 
 use super::fields::PolicyDraft;
-use super::problem::{Findings, Path};
-use crate::model::names::{ActionName, ServiceName};
-use crate::model::service::{Probe, Region};
+use super::findings::Findings;
+use quorate_base::problem::Path;
+use quorate_core::{ActionName, Probe, Region, ServiceName};
 
 fn path() -> Path {
     Path::default().key("policy").key("database_probe")

@@ -5,14 +5,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::fields::{DnsDraft, Draft, MAX_VALUES};
+use super::findings::Findings;
 use super::mode::Mode;
-use super::problem::{Findings, Path};
-use super::url;
-use crate::model::names::RegionName;
-use crate::model::record::{DomainName, RecordValue};
-use crate::model::service::PUBLICATION_LIMIT;
-use crate::model::text::clip;
-use crate::model::watched_dns::{ValuesByType, WatchedDns};
+use quorate_base::problem::Path;
+use quorate_base::url;
+use quorate_core::{
+    DomainName, PUBLICATION_LIMIT, RecordValue, RegionName, ValuesByType, WatchedDns, clip,
+};
 
 const MAX_NAMES: usize = 16;
 const MAX_NAMESERVERS: usize = 16;

@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use super::key::{Fallback, Need, PolicyKey, Values};
 use super::rules::{self, DAY, MAX_FALL, MAX_SITES};
-use crate::model::service::{
-    DriftPolicy, Failback, GateUnknown, LEASE, PUBLICATION_LIMIT, Policy, Quorum,
+use quorate_core::{
+    DriftPolicy, Failback, GateUnknown, LEASE, PUBLICATION_LIMIT, Policy, Promotion, Quorum,
+    human_duration, join,
 };
-use crate::model::step::Promotion;
-use crate::model::text::{human_duration, join};
 
 /// The keys are read in this order, so a row may use what the rows above it have stored.
 pub const POLICY_KEYS: &[PolicyKey] = &[

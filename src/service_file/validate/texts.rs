@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::problem::{Findings, Path};
-use crate::model::text::clip;
+use super::findings::Findings;
+use quorate_base::problem::Path;
+use quorate_core::clip;
 
 /// The longest text that is compared or sent, in bytes.
 pub(super) const MAX_TEXT: usize = 4096;

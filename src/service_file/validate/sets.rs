@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::{Draft, MAX_VALUES};
+use super::findings::Findings;
 use super::mode::Mode;
-use super::problem::{Findings, Path};
-use crate::model::record::{RecordType, RecordValue};
-use crate::model::service::{Family, Region};
+use quorate_base::problem::Path;
+use quorate_core::{Family, RecordType, RecordValue, Region};
 
 pub(super) fn check_active_active(
     draft: &Draft,

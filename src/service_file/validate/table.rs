@@ -1,8 +1,9 @@
 //! The rules for `DynamoDB` tables.
 
 use super::fields::TableDraft;
-use super::problem::{Findings, Path};
-use crate::model::service::Table;
+use super::findings::Findings;
+use quorate_base::problem::Path;
+use quorate_core::Table;
 
 /// Names and character sets as in Amazon DynamoDB's "Supported data types and naming rules".
 pub(super) fn validate(at: &Path, draft: &TableDraft, findings: &mut Findings) -> Option<Table> {

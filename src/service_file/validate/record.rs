@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::fields::{MAX_RECORDS, RecordDraft};
-use super::problem::{Findings, Path};
-use crate::model::names::ProviderName;
-use crate::model::record::{DomainName, FENCE_LABEL, Record, RecordType};
+use super::findings::Findings;
+use quorate_base::problem::Path;
+use quorate_core::{DomainName, FENCE_LABEL, ProviderName, Record, RecordType};
 
 /// A record as far as it could be read, so that problems between records are reported together with those within one.
 struct Parts {

@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use super::access::{self, tls, url_without_secret};
 use super::fields::{MAX_PROBES, MAX_VALUES, ProbeDraft, QueryDraft};
-use super::problem::{Findings, Path, word};
+use super::findings::{Findings, word};
 use super::record::Records;
 use super::texts::{parsed, text};
-use super::{http, table, url};
-use crate::model::record::{DomainName, RecordType, RecordValue};
-use crate::model::service::{
-    Check, DnsCheck, DynamodbCheck, Family, GrpcCheck, Probe, Scalar, Target, TcpCheck,
+use super::{http, table};
+use quorate_base::problem::Path;
+use quorate_base::url;
+use quorate_core::{
+    Check, DnsCheck, DomainName, DynamodbCheck, Family, GrpcCheck, Probe, RecordType, RecordValue,
+    Scalar, Target, TcpCheck, file_duration,
 };
-use crate::model::text::file_duration;
 
 /// The default interval.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::key::{Need, Reader, path_of};
-use crate::model::service::{Policy, Practice, Quorum};
-use crate::model::step::Promotion;
-use crate::model::text::{clip, file_duration};
-use crate::model::window::{self, Window};
 use crate::validate::fields::{MAX_WINDOWS, Written};
-use crate::validate::problem::{Findings, Path};
+use crate::validate::findings::Findings;
+use quorate_base::problem::Path;
+use quorate_core::{
+    NOTATIONS, Policy, Practice, Promotion, Quorum, Window, clip, file_duration, leave_time,
+};
 
 /// The most sites that a quorum may ask for; no cluster has more.
 pub(super) const MAX_SITES: i64 = 15;
@@ -224,7 +224,7 @@ pub(super) fn windows(reader: &mut Reader<'_>) -> Vec<Window> {
             ),
         );
     }
-    if !window::leave_time(&windows) {
+    if !leave_time(&windows) {
         let problem = findings.problem(
             at,
             "these maintenance windows leave no time in which anything could fail over",
@@ -237,7 +237,7 @@ pub(super) fn windows(reader: &mut Reader<'_>) -> Vec<Window> {
 fn read_window(at: &Path, text: &str, findings: &mut Findings) -> Option<Window> {
     let read = text.parse::<Window>();
     if let Err(error) = &read {
-        findings.problem(at, error.to_string()).hint = Some(window::NOTATIONS.to_owned());
+        findings.problem(at, error.to_string()).hint = Some(NOTATIONS.to_owned());
     }
     read.ok()
 }

@@ -7,8 +7,8 @@ mod rules;
 use self::key::{Need, Reader, path_of};
 use self::keys::POLICY_KEYS;
 use super::fields::PolicyDraft;
-use super::problem::Findings;
-use crate::model::service::{Policy, Region, Service};
+use super::findings::Findings;
+use quorate_core::{Policy, Region, Service};
 
 /// Applies the defaults. `None` if there is a problem.
 pub(super) fn validate(
@@ -36,15 +36,13 @@ pub(super) fn validate(
     (findings.count() == before).then_some(policy)
 }
 
-impl Service {
-    /// The keys of its file that need cluster version 1.
-    pub fn keys_of_version_1(&self) -> Vec<&'static str> {
-        let applies = |need: &Need| matches!(need, Need::Version1(is_used) if is_used(self));
-        POLICY_KEYS
-            .iter()
-            .filter(|key| key.needs.iter().any(applies))
-            .map(|key| key.name)
-            .chain(self.dns.as_ref().map(|_| "dns"))
-            .collect()
-    }
+/// The keys of a service's file that need cluster version 1.
+pub fn keys_of_version_1(service: &Service) -> Vec<&'static str> {
+    let applies = |need: &Need| matches!(need, Need::Version1(is_used) if is_used(service));
+    POLICY_KEYS
+        .iter()
+        .filter(|key| key.needs.iter().any(applies))
+        .map(|key| key.name)
+        .chain(service.dns.as_ref().map(|_| "dns"))
+        .collect()
 }

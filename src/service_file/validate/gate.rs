@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::fields::GateDraft;
-use super::problem::{Findings, Path};
-use crate::model::step::Gate;
-use crate::model::text::file_duration;
+use super::findings::Findings;
+use quorate_base::problem::Path;
+use quorate_core::{Gate, file_duration};
 
 const MAX_GATES: usize = 8;
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -2,8 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::model::bounds::Bounds;
-use crate::model::service::Scalar;
+use quorate_core::{Bounds, Scalar};
 
 /// How many records a service may have.
 pub const MAX_RECORDS: usize = 64;

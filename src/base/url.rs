@@ -1,9 +1,9 @@
 //! Targets of probes: `host:port` and `scheme://host[:port]/path`.
 //!
-//! Only the part of RFC 3986 that a probe needs: no user, no fragment, no escapes in hosts. It is written here because `core` takes
-//! no dependencies, and because two parsers could understand one target differently.
+//! Only the part of RFC 3986 that a probe needs: no user, no fragment, no escapes in hosts. It is written here because two
+//! parsers could understand one target differently.
 
-use crate::model::{record::DomainName, service::Target, text::clip};
+use quorate_core::{DomainName, Target, clip};
 
 /// An address and the path to request there.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +76,7 @@ pub fn has_secret_url(line: &str) -> bool {
 }
 
 /// The first parameter of a path's query whose name says that its value is a secret, such as `token` or `X-Amz-Signature`.
-pub(super) fn secret_parameter(path: &str) -> Option<&str> {
+pub fn secret_parameter(path: &str) -> Option<&str> {
     let parameters = path
         .split_once('?')?
         .1
@@ -89,7 +89,7 @@ pub(super) fn secret_parameter(path: &str) -> Option<&str> {
 }
 
 /// Whether the name of a parameter or header says that its value is a secret.
-pub(super) fn is_secret_name(name: &str) -> bool {
+pub(crate) fn is_secret_name(name: &str) -> bool {
     const SECRETS: [&str; 14] = [
         "accesskey",
         "accesstoken",
@@ -152,7 +152,7 @@ pub fn target(text: &str, default_port: Option<u16>) -> Result<Target, String> {
 }
 
 /// Reads a host name or an IPv4 address.
-pub(super) fn host(text: &str) -> Result<String, String> {
+pub fn host(text: &str) -> Result<String, String> {
     if text.is_empty() {
         return Err("the host is missing".to_owned());
     }
