@@ -13,6 +13,7 @@ const RULES: &[Rule] = &[
     only_the_store_names_its_engine,
     the_core_is_pure,
     inspections_cannot_write,
+    the_servers_do_not_use_each_other,
     nothing_is_unwrapped,
     text_has_one_way_in_and_out,
     each_thing_has_one_word,
@@ -236,6 +237,25 @@ fn inspections_cannot_write(name: &str, text: &str) -> Vec<String> {
         .collect()
 }
 
+/// What gRPC, the page and the metrics share lies below all three.
+fn the_servers_do_not_use_each_other(name: &str, text: &str) -> Vec<String> {
+    let mut wrong = Vec::new();
+    for server in ["grpc", "page", "metrics"] {
+        if !name.starts_with("src/api/") || name.starts_with(&format!("src/api/{server}/")) {
+            continue;
+        }
+        for (i, line) in code(name, text) {
+            let is_own_import = line.starts_with("use crate::") || line.starts_with("use super::");
+            if is_own_import && has_word(line, server) {
+                wrong.push(format!(
+                    "{name}:{i}: move what this needs out of `{server}`"
+                ));
+            }
+        }
+    }
+    wrong
+}
+
 /// A call of that method, or the word on its own.
 fn names_it(line: &str, word: &str) -> bool {
     match word.strip_suffix('(') {
@@ -334,6 +354,12 @@ fn uses_plain_words(name: &str, text: &str) -> Vec<String> {
 fn each_rule_finds_what_it_looks_for() {
     let table: &[(Rule, &str, &str, usize)] = &[
         (files_say_what_they_are, "src/a.rs", "fn a() {}", 1),
+        (
+            the_servers_do_not_use_each_other,
+            "src/api/page/a.rs",
+            "use crate::grpc::b;",
+            1,
+        ),
         (
             slow_tests_name_their_tier,
             "tests/a.rs",

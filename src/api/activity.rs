@@ -18,7 +18,8 @@ use axum::{Json, Router};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::grpc::{Cluster, Standing};
+use crate::cluster::Cluster;
+use crate::standing::Standing;
 use quorate_core::{
     Briefing, Epoch, JobLease, LeaseKind, LogTime, NoLease, RegionName, ServiceName, ServiceState,
     State, WatchdogId, millis,

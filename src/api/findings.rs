@@ -1,6 +1,6 @@
 //! The findings of the whole cluster: those of the log, and what this node knows of its peers.
 
-use crate::grpc::Standing;
+use crate::standing::Standing;
 use quorate_core::{Finding, FindingKind, State, Topic};
 use quorate_proto::v1::{ListMembersResponse, MemberHealth, MemberRole, MemberStatus};
 

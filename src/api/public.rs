@@ -15,7 +15,8 @@ use axum::middleware::map_response;
 use axum::response::Response;
 use axum::routing::get;
 
-use super::grpc::{Cluster, Standing};
+use crate::cluster::Cluster;
+use crate::standing::Standing;
 use quorate_core::{RegionName, ServiceName, State};
 
 type Answer = (StatusCode, &'static str);

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::grpc::{Cluster, ReadInfo, Standing};
+use crate::cluster::Cluster;
+use crate::standing::Standing;
 use quorate_core::{EndpointId, State};
-use quorate_proto::v1::ListMembersResponse;
+use quorate_proto::v1::{ListMembersResponse, ReadInfo};
 
 pub(crate) struct NodeView {
     pub state: State,

@@ -11,7 +11,8 @@ use prost_types::Timestamp;
 use tokio::sync::{mpsc, watch};
 
 use super::Node;
-use quorate_api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing, VersionChange};
+use quorate_api::cluster::{Cluster, ClusterError, VersionChange};
+use quorate_api::standing::Standing;
 use quorate_base::runtime::WallClock;
 use quorate_core::{
     Action, Actor, AuditOutcome, EndpointId, LogTime, MembershipChange, NodeId, Position,
@@ -23,6 +24,7 @@ use quorate_inspect::{InspectionRequest, NodeAnswer};
 use quorate_leader::{ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
 use quorate_proto::raft::EndpointChecks;
 use quorate_proto::v1;
+use quorate_proto::v1::{Consistency, ReadInfo};
 use quorate_providers::budget::Plan;
 use quorate_raft::{InitError, Member, MemberError, MemberStatus, PeerHandler};
 use quorate_stored::recording::Recorder;

@@ -8,7 +8,8 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::Node;
-use quorate_api::{findings, grpc::Cluster};
+use quorate_api::cluster::Cluster;
+use quorate_api::findings;
 use quorate_base::runtime::WallClock;
 use quorate_core::{FindingKind, Site, millis};
 use quorate_notify::{Channel, Message};

@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use super::Node;
 use super::news_pace::NewsPace;
+use quorate_api::cluster::Cluster;
 use quorate_api::findings;
-use quorate_api::grpc::Cluster;
 use quorate_base::runtime::aside_now;
 use quorate_core::{Action, Finding, NoticeChange, Site, State, Topic};
 use quorate_notify::Channel;

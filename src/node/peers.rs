@@ -11,8 +11,8 @@ use tracing::{debug, warn};
 
 use super::channels::ChannelId;
 use super::{Node, RaftLog};
+use quorate_api::cluster::{Cluster, ClusterError};
 use quorate_api::findings;
-use quorate_api::grpc::{Cluster, ClusterError};
 use quorate_core::{Action, NodeId, Position, Report, Response, millis};
 use quorate_leader::{Leader, LeadershipLost, ReportReply};
 use quorate_probe::RecentCheck;

@@ -12,8 +12,9 @@ use tonic_health::server::HealthReporter;
 use tracing::{error, info};
 
 use super::Node;
-use quorate_api::findings;
-use quorate_api::grpc::{self, Cluster, ClusterError, Retirement, STANDING_INTERVAL, Standing};
+use quorate_api::cluster::{Cluster, ClusterError};
+use quorate_api::standing::{Retirement, STANDING_INTERVAL, Standing};
+use quorate_api::{findings, grpc};
 use quorate_core::{LEASE, Services};
 
 /// How long a linearizable read may take to catch up.

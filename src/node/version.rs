@@ -6,7 +6,7 @@ use tracing::info;
 
 use super::Node;
 use super::cluster::SILENT;
-use quorate_api::grpc::{ClusterError, VersionChange};
+use quorate_api::cluster::{ClusterError, VersionChange};
 use quorate_core::{
     Action, Actor, ClusterVersion, Holder, Response, Topic, Version, VersionProgress, millis,
 };

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorate::api::cluster::{Cluster, ClusterError, VersionChange};
 use quorate::api::connections::Limits;
-use quorate::api::grpc::{self, Cluster, ClusterError, Consistency, ReadInfo};
+use quorate::api::grpc;
 use quorate::core::{
     Action, Cause, Command, Endpoint, EndpointId, Intent, LogTime, LoggedRun, MembershipChange,
     NameserverLine, NodeId, Outcome, Position, Report, Response, Run, SelfCheck, ServiceName, Site,
@@ -19,6 +20,7 @@ use quorate::core::{
 use quorate::inspect::{InspectionRequest, NewRecord, NodeAnswer, NodeFindings, ProbeResult};
 use quorate::proto::raft::{Check, EndpointChecks};
 use quorate::proto::v1;
+use quorate::proto::v1::{Consistency, ReadInfo};
 use quorate::runtime::Listener;
 use quorate::tls::{Identity, PeerTls, Role, pki};
 use tokio::net::TcpListener;
@@ -432,7 +434,7 @@ impl Cluster for Fake {
     fn change_version(
         &self,
         _: quorate::core::Actor,
-        _: grpc::VersionChange,
+        _: VersionChange,
     ) -> BoxFuture<'_, Result<Response, ClusterError>> {
         Box::pin(async move { Ok(Response::Unchanged) })
     }

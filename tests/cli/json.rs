@@ -4,7 +4,6 @@
 
 use std::{env, fs, path::Path};
 
-use quorate::api::grpc;
 use serde_json::Value;
 
 use crate::cli::drill;
@@ -96,7 +95,7 @@ async fn json_is_as_documented() {
     compare_command("freeze", &["freeze", "app", "--reason", "storm"]).await;
     compare_command("verdict-get", &["verdict", "get", "app"]).await;
     compare_command("status", &["status"]).await;
-    let verdicts: String = grpc::verdicts_json(&*world.fake).collect();
+    let verdicts: String = quorate::api::stale_reads::verdicts_json(&*world.fake).collect();
     compare("v1-verdicts", serde_json::from_str(&verdicts).unwrap());
     compare_command("unfreeze", &["unfreeze", "app"]).await;
     let overrides = [

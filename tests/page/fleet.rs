@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use quorate::api::grpc::Cluster;
+use quorate::api::cluster::Cluster;
 use quorate::core::{Action, Cause, Epoch, Intent, Response, ServiceName, State};
 use quorate::service_file;
 

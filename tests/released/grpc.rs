@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use http::uri::PathAndQuery;
-use quorate::api::grpc::Cluster;
+use quorate::api::cluster::Cluster;
 use quorate::api::http::Answers;
 use quorate::api::metrics::{Counters, NodeAnswers};
 use quorate::core::{Action, ServiceName};

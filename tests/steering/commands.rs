@@ -4,7 +4,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
-use quorate::api::grpc::{ClusterError, history::Exports, verdict::Verdicts};
+use quorate::api::cluster::ClusterError;
+use quorate::api::grpc::history::Exports;
+use quorate::api::grpc::verdict::Verdicts;
 use quorate::core::{Epoch, Intervention, Response};
 use quorate::proto::v1::{WatchVerdictsRequest, verdict_service_server::VerdictService};
 use tokio::time::timeout;

@@ -7,14 +7,15 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tonic::{Code, Request, Response, Status};
 
 use super::auth::caller;
-use super::cluster::{Cluster, ClusterError, VersionChange};
 use super::errors::{EPOCH, invalid, invalid_field, refused, status};
 use super::preview::Plan;
 use super::removal::RemovalPreviews;
 use super::{
-    audit, confirmation, consequences, convert, drill, home, preview, provider_test, providers,
-    regions, servers, steps,
+    audit, confirmation, consequences, drill, home, manual_switch, parse, preview, provider_test,
+    providers, regions, servers,
 };
+use crate::cluster::{Cluster, ClusterError, VersionChange};
+use crate::convert;
 use crate::reads::encode_state;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::tls::Role;
@@ -123,7 +124,7 @@ impl Admin {
             ));
         }
         let action = Action::Intervene {
-            service: convert::name("service", service)?,
+            service: parse::name("service", service)?,
             epoch: Epoch(epoch),
             intervention,
             by: by.name.clone(),
@@ -171,7 +172,7 @@ impl AdminService for Admin {
             remove,
             view_only,
         } = request.into_inner();
-        let answer = match convert::optional_name("remove", &remove)? {
+        let answer = match parse::optional_name("remove", &remove)? {
             Some(service) if view_only => {
                 preview::preview_removal(self.cluster.clone(), service).await
             }
@@ -248,7 +249,7 @@ impl AdminService for Admin {
     ) -> Reply<v1::RemoveServiceResponse> {
         let by = caller(&request)?;
         let v1::RemoveServiceRequest { service, confirmed } = request.into_inner();
-        let service = convert::name("service", &service)?;
+        let service = parse::name("service", &service)?;
         if !confirmed {
             self.removal_previews
                 .require(self.cluster.as_ref(), &by, &service)
@@ -262,7 +263,7 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::ListServicesRequest>,
     ) -> Reply<v1::ListServicesResponse> {
-        let consistency = convert::consistency(request.into_inner().consistency);
+        let consistency = parse::consistency(request.into_inner().consistency);
         let look = |state: &State| {
             let applied = state.services().iter();
             applied
@@ -297,12 +298,12 @@ impl AdminService for Admin {
             reason,
             outage,
         } = request.into_inner();
-        let service: ServiceName = convert::name("service", &service)?;
-        let to: RegionName = convert::name("to", &to)?;
+        let service: ServiceName = parse::name("service", &service)?;
+        let to: RegionName = parse::name("to", &to)?;
         let overrides: BTreeSet<Rule> = overrides
             .iter()
             .filter_map(|name| rules::current_name(name))
-            .map(|rule| convert::name("overrides", rule))
+            .map(|rule| parse::name("overrides", rule))
             .collect::<Result<_, _>>()?;
         let reason = bounded(reason)?;
         let cause = Cause::Manual {
@@ -312,7 +313,7 @@ impl AdminService for Admin {
             is_outage: outage,
         };
         let look = |state: &State| {
-            steps::check_start(state, &service, &to, outage)?;
+            manual_switch::check_start(state, &service, &to, outage)?;
             let current = state.services().get(&service);
             Ok::<_, Status>(
                 current.map(|current| (current.newest_epoch(), current.next_epoch(&cause))),
@@ -382,7 +383,7 @@ impl AdminService for Admin {
             reason,
             only_rollout,
         } = request.into_inner();
-        let service: ServiceName = convert::name("service", &service)?;
+        let service: ServiceName = parse::name("service", &service)?;
         let reason = bounded(reason)?;
         let look = |state: &State| {
             let current = state.services().get(&service);
@@ -420,7 +421,7 @@ impl AdminService for Admin {
             .or(current)
             .unwrap_or_default()
             .next();
-        let to = back.map_or_else(|| convert::name("service", service.as_str()), Ok)?;
+        let to = back.map_or_else(|| parse::name("service", service.as_str()), Ok)?;
         let cause = Cause::Abort {
             by: by.name.clone(),
             reason,
@@ -481,7 +482,7 @@ impl AdminService for Admin {
             reason,
             step,
         } = request.into_inner();
-        let skip = Intervention::Skip(convert::name("step", &step)?);
+        let skip = Intervention::Skip(parse::name("step", &step)?);
         self.intervene(by, &service, epoch, skip, required(reason)?)
             .await
     }
@@ -499,10 +500,10 @@ impl AdminService for Admin {
             reason,
             plan_only,
         } = request.into_inner();
-        let service: ServiceName = convert::name("service", &service)?;
+        let service: ServiceName = parse::name("service", &service)?;
         let plan = RolloutPlan {
-            to: convert::name("to", &to)?,
-            steps: convert::name("steps", &steps)?,
+            to: parse::name("to", &to)?,
+            steps: parse::name("steps", &steps)?,
             every: Duration::from_millis(every_ms),
             by: by.name.clone(),
             reason: bounded(reason)?,
@@ -564,7 +565,7 @@ impl AdminService for Admin {
             .change(
                 by,
                 Action::Rollout {
-                    service: convert::name("service", &service)?,
+                    service: parse::name("service", &service)?,
                     change,
                 },
             )
@@ -579,7 +580,7 @@ impl AdminService for Admin {
             reason,
             for_ms,
         } = request.into_inner();
-        let service = convert::optional_name("service", &service)?;
+        let service = parse::optional_name("service", &service)?;
         let freeze = Freeze {
             by: by.name.clone(),
             reason: required(reason)?.into(),
@@ -599,7 +600,7 @@ impl AdminService for Admin {
 
     async fn unfreeze(&self, request: Request<v1::UnfreezeRequest>) -> Reply<v1::UnfreezeResponse> {
         let by = caller(&request)?;
-        let service = convert::optional_name("service", &request.into_inner().service)?;
+        let service = parse::optional_name("service", &request.into_inner().service)?;
         let (_, consequences) = self.change(by, Action::Unfreeze { service }).await?;
         Ok(Response::new(v1::UnfreezeResponse { consequences }))
     }
@@ -628,7 +629,7 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::ListRegionsRequest>,
     ) -> Reply<v1::ListRegionsResponse> {
-        let consistency = convert::consistency(request.into_inner().consistency);
+        let consistency = parse::consistency(request.into_inner().consistency);
         let (regions, read) = self.cluster.read_all(consistency, regions::list).await?;
         Ok(Response::new(v1::ListRegionsResponse {
             regions,
@@ -660,7 +661,7 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::ListServersRequest>,
     ) -> Reply<v1::ListServersResponse> {
-        let consistency = convert::consistency(request.into_inner().consistency);
+        let consistency = parse::consistency(request.into_inner().consistency);
         let (servers, read) = self.cluster.read_all(consistency, servers::list).await?;
         Ok(Response::new(v1::ListServersResponse {
             servers,
@@ -727,7 +728,7 @@ impl AdminService for Admin {
         }
         let members: Vec<_> = members
             .into_iter()
-            .map(|member| convert::member(Some(member)))
+            .map(|member| parse::member(Some(member)))
             .collect::<Result<_, _>>()?;
         let ids: BTreeSet<_> = members.iter().map(|(id, ..)| id).collect();
         let addresses: BTreeSet<_> = members.iter().map(|(.., address)| address).collect();
@@ -765,7 +766,7 @@ impl AdminService for Admin {
         request: Request<v1::AddMemberRequest>,
     ) -> Reply<v1::MembershipResponse> {
         let by = caller(&request)?;
-        let (id, site, address) = convert::member(request.into_inner().member)?;
+        let (id, site, address) = parse::member(request.into_inner().member)?;
         self.run_audited(by, MembershipChange::Add { id, site, address })
             .await?;
         Ok(self.members())
@@ -799,7 +800,7 @@ impl AdminService for Admin {
     ) -> Reply<v1::MembershipResponse> {
         let by = caller(&request)?;
         let v1::ReplaceMemberRequest { old_id, member } = request.into_inner();
-        let (id, site, address) = convert::member(member)?;
+        let (id, site, address) = parse::member(member)?;
         if id == old_id {
             let why = "use a new id: the old store has lost votes that it gave, and a new one must not vote again under that id";
             return Err(invalid_field("member.id", why));
@@ -852,7 +853,7 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::PreviewVersionRequest>,
     ) -> Reply<v1::PreviewVersionResponse> {
-        let consistency = convert::consistency(request.into_inner().consistency);
+        let consistency = parse::consistency(request.into_inner().consistency);
         let consequences =
             consequences::of_next_version(self.cluster.as_ref(), consistency).await?;
         Ok(Response::new(v1::PreviewVersionResponse { consequences }))
@@ -893,7 +894,7 @@ impl AdminService for Admin {
     async fn revoke(&self, request: Request<v1::RevokeRequest>) -> Reply<v1::RevokeResponse> {
         let by = caller(&request)?;
         let v1::RevokeRequest { holder, reason } = request.into_inner();
-        let holder = convert::holder(holder)?;
+        let holder = parse::holder(holder)?;
         if holder.is_same_as(&Holder::Person(by.name.clone())) {
             return Err(invalid_field(
                 "holder.person",
@@ -914,7 +915,7 @@ impl AdminService for Admin {
         request: Request<v1::ReinstateRequest>,
     ) -> Reply<v1::ReinstateResponse> {
         let by = caller(&request)?;
-        let holder = convert::holder(request.into_inner().holder)?;
+        let holder = parse::holder(request.into_inner().holder)?;
         if let Holder::Node(id) = holder
             && self.cluster.is_removed(id)
         {
@@ -948,7 +949,7 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::ListRevocationsRequest>,
     ) -> Reply<v1::ListRevocationsResponse> {
-        let consistency = convert::consistency(request.into_inner().consistency);
+        let consistency = parse::consistency(request.into_inner().consistency);
         let look = |state: &State| state.revocations().map(convert::revocation).collect();
         let (revocations, read) = self.cluster.read(consistency, look).await?;
         Ok(Response::new(v1::ListRevocationsResponse {

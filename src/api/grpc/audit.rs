@@ -7,8 +7,9 @@ use tonic::Status;
 use tracing::warn;
 
 use super::admin::Admin;
-use super::cluster::{Cluster, ClusterError};
-use super::convert;
+use super::parse;
+use crate::cluster::{Cluster, ClusterError};
+use crate::convert;
 use quorate_core::{
     Action, Actor, AuditAction, AuditEntry, AuditOutcome, MembershipChange, Response as Applied,
     ServiceName, State,
@@ -118,7 +119,7 @@ pub(super) async fn list(
 ) -> Result<v1::ListAuditLogResponse, Status> {
     let look = |state: &State| page(state, &request).map_err(Box::new);
     let (page, read) = cluster
-        .read(convert::consistency(request.consistency), look)
+        .read(parse::consistency(request.consistency), look)
         .await?;
     Ok(v1::ListAuditLogResponse {
         read: Some(read),
@@ -138,7 +139,7 @@ pub(super) fn page(
         since_wall_ms,
         ..
     } = request;
-    let service: Option<ServiceName> = convert::optional_name("service", service)?;
+    let service: Option<ServiceName> = parse::optional_name("service", service)?;
     let limit = if *limit == 0 {
         PAGE
     } else {

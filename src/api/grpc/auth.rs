@@ -16,7 +16,8 @@ use tonic::{Code, Request, Status, metadata::MetadataMap};
 use tower::{Layer, Service, layer::layer_fn};
 use tracing::warn;
 
-use super::{cluster::Cluster, errors::status};
+use super::errors::status;
+use crate::cluster::Cluster;
 use quorate_base::tls::{Identity, Role, caller_identity, is_expired};
 use quorate_core::{Actor, ClusterId};
 use quorate_stored::upgrade::names::grpc::current_path;

@@ -11,10 +11,10 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
-use super::cluster::Cluster;
 use super::drill::inspect_all;
 use super::errors::{UNCONFIRMED, forbidden};
 use super::preview::Plan;
+use crate::cluster::Cluster;
 use quorate_core::{Hash, ProviderName, Record, Refusal, Service, Version};
 use quorate_inspect::InspectionRequest;
 use quorate_proto::errors::Violation;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tonic::Status;
 
-use super::cluster::Cluster;
-use super::convert::{self, texts};
-use super::holds;
+use super::{holds, parse};
+use crate::cluster::Cluster;
+use crate::convert::texts;
 use quorate_base::runtime::unix_time;
 use quorate_core::{
     Action, Cause, ClusterVersion, ComingMove, Command, Intent, Position, Refusal, Response,
@@ -61,7 +61,7 @@ pub(super) async fn foresee_with(
     consistency: Consistency,
 ) -> Result<Option<Consequences>, Status> {
     // An excerpt has the cluster's holds, whether or not its service exists.
-    let any_name = convert::name("service", "any")?;
+    let any_name = parse::name("service", "any")?;
     let look = |state: &State| {
         let names: Vec<_> = match only_service(action) {
             Some(name) => Vec::from_iter(state.services().get(name).map(|_| name.clone())),

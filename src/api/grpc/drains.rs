@@ -6,8 +6,8 @@ use tonic::Status;
 
 use super::admin::Admin;
 use super::consequences::{foresee, rehearse};
-use super::convert::{self, texts};
 use super::errors::refused;
+use crate::convert::{self, texts};
 use quorate_core::{
     Action, Actor, Drain, DrainProgress, Placement, Refusal, RegionName, ServiceState, State,
     millis,

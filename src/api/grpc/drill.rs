@@ -7,9 +7,10 @@ use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::cluster::{Cluster, ClusterError};
-use super::convert::{self, rule_outcome};
 use super::errors::refused;
+use super::parse;
+use crate::cluster::{Cluster, ClusterError};
+use crate::convert::{self, rule_outcome};
 use quorate_core::{Intent, Refusal, RegionName, ServiceName, State, human_duration, millis as ms};
 use quorate_inspect::drill::{DrillFinding, Rehearsal, conclusion};
 use quorate_inspect::{INSPECTION_TIMEOUT, InspectionRequest, NodeAnswer};
@@ -25,8 +26,8 @@ pub async fn drill(
 ) -> Result<Messages<v1::DrillResponse>, Status> {
     cluster.redirect_to_leader()?;
     let v1::DrillRequest { service, to } = request;
-    let service: ServiceName = convert::name("service", &service)?;
-    let to: Option<RegionName> = convert::optional_name("to", &to)?;
+    let service: ServiceName = parse::name("service", &service)?;
+    let to: Option<RegionName> = parse::optional_name("to", &to)?;
     let began = Instant::now();
     let confirmed = match cluster.catch_up(v1::Consistency::Linearizable).await {
         Ok(()) => Ok(began.elapsed()),

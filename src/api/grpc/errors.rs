@@ -6,7 +6,7 @@ pub use quorate_proto::errors::{
 };
 use tonic::{Code, Status};
 
-use super::cluster::ClusterError;
+use crate::cluster::ClusterError;
 use quorate_core::{Refusal, UpkeepRefusal};
 
 impl From<ClusterError> for Status {

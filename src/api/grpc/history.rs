@@ -13,7 +13,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
-use super::{cluster::Cluster, convert, errors::status, incidents};
+use super::errors::status;
+use super::{incidents, parse};
+use crate::cluster::Cluster;
 use crate::reads::encode_state;
 use quorate_core::NodeId;
 use quorate_proto::v1;
@@ -119,7 +121,7 @@ impl HistoryService for Histories {
         request: Request<v1::ListIncidentsRequest>,
     ) -> Reply<v1::ListIncidentsResponse> {
         let request = request.into_inner();
-        let consistency = convert::consistency(request.consistency);
+        let consistency = parse::consistency(request.consistency);
         let (answer, read) = self
             .cluster
             .read_all(consistency, move |state| incidents::list(state, &request))
@@ -135,7 +137,7 @@ impl HistoryService for Histories {
         request: Request<v1::GetIncidentRequest>,
     ) -> Reply<v1::GetIncidentResponse> {
         let request = request.into_inner();
-        let consistency = convert::consistency(request.consistency);
+        let consistency = parse::consistency(request.consistency);
         let (answer, read) = self
             .cluster
             .read_all(consistency, move |state| incidents::get(state, &request))
@@ -150,7 +152,7 @@ impl HistoryService for Histories {
 
     async fn backup(&self, request: Request<v1::BackupRequest>) -> Reply<BackingUp> {
         self.cluster
-            .catch_up(convert::consistency(request.into_inner().consistency))
+            .catch_up(parse::consistency(request.into_inner().consistency))
             .await?;
         let permit = self.exports.begin()?;
         let cluster = self.cluster.clone();

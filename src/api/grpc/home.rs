@@ -6,9 +6,9 @@ use futures::{StreamExt, stream};
 use tonic::{Code, Status};
 
 use super::admin::{Admin, bounded};
-use super::cluster::ClusterError;
 use super::errors::refused;
-use super::{consequences, convert, steps};
+use super::{consequences, manual_switch, parse};
+use crate::cluster::ClusterError;
 use quorate_core::{
     Action, Actor, Cause, Homecoming, Intent, Placement, Refusal, ServiceName, ServiceState, State,
     join,
@@ -35,7 +35,7 @@ pub(super) async fn switch(
     let chosen = request
         .services
         .iter()
-        .map(|name| convert::name("services", name))
+        .map(|name| parse::name("services", name))
         .collect::<Result<_, _>>()?;
     let cause = Cause::Manual {
         by: by.name.clone(),
@@ -153,7 +153,7 @@ impl Plan {
         cause: &Cause,
     ) -> Self {
         let name = &service.config().name;
-        if let Err(status) = steps::check_start(state, name, &to.primary, false) {
+        if let Err(status) = manual_switch::check_start(state, name, &to.primary, false) {
             return self.held(status.message().to_owned());
         }
         let intent = Intent {

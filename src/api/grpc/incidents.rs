@@ -3,7 +3,9 @@
 use tonic::{Code, Status};
 
 use super::drains::Target;
-use super::{audit, convert, errors::status, steps};
+use super::errors::status;
+use super::{audit, parse};
+use crate::convert::{self, steps};
 use quorate_core::{
     AuditAction, AuditEntry, Impact, Incident, Moment, Move, ServiceName, State, SwitchStatus,
     Wave, millis,
@@ -20,7 +22,7 @@ pub(super) fn list(
     state: &State,
     request: &v1::ListIncidentsRequest,
 ) -> Result<v1::ListIncidentsResponse, Status> {
-    let service = convert::optional_name("service", &request.service)?;
+    let service = parse::optional_name("service", &request.service)?;
     let limit = match request.limit {
         0 => PAGE,
         limit => limit as usize,
@@ -45,7 +47,7 @@ pub(super) fn get(
     request: &v1::GetIncidentRequest,
 ) -> Result<v1::GetIncidentResponse, Status> {
     let id = request.id;
-    let service: Option<ServiceName> = convert::optional_name("service", &request.service)?;
+    let service: Option<ServiceName> = parse::optional_name("service", &request.service)?;
     let incident = state.incidents().get(&id);
     let Some(incident) = incident.and_then(|it| it.narrowed_to(service.as_ref())) else {
         let of = service.map_or_else(String::new, |name| format!(" of {name}"));

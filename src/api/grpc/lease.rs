@@ -7,11 +7,11 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
-use super::cluster::{Cluster, ClusterError};
 use super::errors::{invalid_field, status};
 use super::signs::{Sign, Signs};
-use super::{briefing, convert};
+use super::{briefing, parse};
 use crate::activity::{LeaseReading, Refusal, confirm_lease, refuse_if_retired};
+use crate::cluster::{Cluster, ClusterError};
 use quorate_base::tls::{Identity, Role, caller_expiry};
 use quorate_core::{LeaseKind, WatchdogCertificate, WatchdogId, WatchdogReport, millis};
 use quorate_proto::v1::lease_service_server::LeaseService;
@@ -47,7 +47,7 @@ impl Question {
         // The state names the regions that exist, which helps more than the rules for names.
         let watchdog = match (
             lease.region.parse(),
-            convert::optional_name("watchdog_name", &lease.watchdog_name)?,
+            parse::optional_name("watchdog_name", &lease.watchdog_name)?,
         ) {
             (Ok(region), Some(name)) => Some(WatchdogId { region, name }),
             _ => None,

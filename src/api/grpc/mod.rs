@@ -1,7 +1,7 @@
 //! The public API (`quorate.v1`): who may call what, and the cluster behind it.
 //!
 //! ```text
-//! TLS ─▶ role of the certificate (auth) ─▶ verdict / admin: proto to domain and back (convert) ─▶ dyn Cluster
+//! TLS ─▶ role of the certificate (auth) ─▶ verdict / admin: the fields of the request (parse) ─▶ dyn Cluster
 //!                                              every refusal becomes a canonical code (errors)
 //! ```
 //! The servers read the state through [`Cluster`] and propose actions to it. They refuse only what the state cannot judge, such
@@ -12,10 +12,8 @@ pub mod admin;
 mod audit;
 pub mod auth;
 mod briefing;
-pub mod cluster;
 mod confirmation;
 mod consequences;
-pub(super) mod convert;
 mod drains;
 mod drill;
 pub mod errors;
@@ -29,7 +27,9 @@ mod home;
 mod incidents;
 mod lease;
 mod lease_changes;
+mod manual_switch;
 mod open_calls;
+mod parse;
 mod preview;
 mod provider_test;
 mod providers;
@@ -38,18 +38,17 @@ mod removal;
 mod replication;
 mod servers;
 mod signs;
-mod standing;
 mod status;
-pub(super) mod steps;
 pub mod verdict;
 mod watchdogs;
 mod watchers;
 mod without_records;
 
-use std::{future::Future, iter::once, sync::Arc, time::Duration};
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{StreamExt, future::BoxFuture};
-use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -59,24 +58,20 @@ use tonic_health::{ServingStatus, server::HealthReporter};
 use tower::layer::layer_fn;
 
 pub use audit::run_audited;
-pub use cluster::{Cluster, ClusterError, VersionChange};
+pub use quorate_proto::SCRATCH_LABEL;
 pub use quorate_proto::errors::Violation;
-pub use quorate_proto::v1::{Consistency, ReadInfo};
-pub use quorate_proto::{MAX_STATE_AGE, SCRATCH_LABEL};
-pub use standing::{Retirement, STANDING_INTERVAL, Standing};
 
+use crate::cluster::Cluster;
 use crate::connections::{Limits, VerifiedConnection, verified};
-use crate::long_text::LongText;
 use quorate_base::runtime::{Listener, run_on};
 use quorate_base::tls::PeerTls;
-use quorate_core::{ClusterId, human_duration};
+use quorate_core::ClusterId;
 use quorate_proto::v1::FILE_DESCRIPTOR_SET;
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::history_service_server::HistoryServiceServer;
 use quorate_proto::v1::lease_service_server::LeaseServiceServer;
 use quorate_proto::v1::verdict_service_server::VerdictServiceServer;
 use quorate_proto::v1::watchdog_service_server::WatchdogServiceServer;
-use quorate_stored::upgrade::names::json::OutdatedKeys;
 
 /// The names under which `grpc.health.v1` answers; the empty one is the node as a whole.
 pub const HEALTH_NAMES: [&str; 3] = ["", "quorate.v1.VerdictService", "quorate.v1.AdminService"];
@@ -231,40 +226,4 @@ pub async fn serve(
         run_on(&port.consensus, serving_nodes)
     )
     .map(drop)
-}
-
-/// Whether this node follows a leader: its state is fresh.
-pub fn ready(cluster: &dyn Cluster) -> Result<(), String> {
-    if let Standing::Retired(why) = cluster.standing() {
-        return Err(why.to_string());
-    }
-    let mut age = None;
-    cluster.with_state(&mut |_, read| age = read.age_ms.map(Duration::from_millis));
-    match age {
-        None => Err("this node has not heard from a leader yet".into()),
-        Some(age) if age > MAX_STATE_AGE => Err(format!(
-            "this node has not heard from a leader for {}",
-            human_duration(age)
-        )),
-        Some(_) => Ok(()),
-    }
-}
-
-/// The answer of `/v1/verdicts`: `ListVerdicts` with the state that this node has applied.
-pub fn verdicts_json(cluster: &dyn Cluster) -> LongText {
-    let (state, read) = cluster.copy();
-    let standing = cluster.standing();
-    let names: Vec<_> = state.services().keys().cloned().collect();
-    let verdicts = names.into_iter().enumerate().map(move |(i, name)| {
-        let mut verdict = convert::service_verdict(&state, &state.services()[&name]);
-        if matches!(standing, Standing::Retired(_)) {
-            standing.limit(&mut verdict);
-        }
-        let mut list = json!({ "verdicts": [verdict] });
-        OutdatedKeys::of_verdicts().add_to(&mut list);
-        let comma = if i == 0 { "" } else { "," };
-        format!("{comma}{}", list["verdicts"][0])
-    });
-    let start = format!(r#"{{"read":{},"verdicts":["#, json!(read));
-    Box::new(once(start).chain(verdicts).chain(once("]}".to_owned())))
 }

@@ -12,13 +12,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
 use super::admin::{apply_result, describe_warning, parse};
-use super::cluster::Cluster;
 use super::confirmation::{Confirmation, require_version};
-use super::convert::text;
 use super::drill::inspect_all;
 use super::errors::refused;
 use super::providers::{all, inspections};
 use super::{consequences, lease_changes, without_records};
+use crate::cluster::Cluster;
+use crate::convert::text;
 use quorate_core::{
     Action, AnswerChange, Effect, Hash, Placement, Probe, Record, Refusal, Region, RegionName,
     RrSet, Service, ServiceName, ServiceState, Site, SlowHeartbeat, State, failback_wait, hash,

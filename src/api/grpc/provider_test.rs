@@ -9,11 +9,11 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 
-use super::cluster::Cluster;
-use super::convert;
 use super::drill::finding;
 use super::errors::invalid_field;
+use super::parse;
 use super::providers::grant;
+use crate::cluster::Cluster;
 use quorate_core::{Actor, DomainName, Record, RecordType, RuleOutcome, human_duration, millis};
 use quorate_inspect::drill::DrillFinding;
 use quorate_leader::{ProviderTest, ProviderTestReport};
@@ -58,7 +58,7 @@ pub(super) fn test(
 }
 
 fn parse(request: &v1::TestProviderRequest) -> Result<ProviderTest, Status> {
-    let zone: DomainName = convert::name("zone", &request.zone)?;
+    let zone: DomainName = parse::name("zone", &request.zone)?;
     let label = match request.label.as_str() {
         "" => SCRATCH_LABEL,
         label => label,
@@ -86,7 +86,7 @@ fn parse(request: &v1::TestProviderRequest) -> Result<ProviderTest, Status> {
     }
     Ok(ProviderTest {
         record: Record {
-            provider: convert::name("provider", &request.provider)?,
+            provider: parse::name("provider", &request.provider)?,
             zone,
             name,
             rtype: RecordType::A,

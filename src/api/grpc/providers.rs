@@ -8,10 +8,10 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::cluster::Cluster;
-use super::convert;
 use super::drill::{describe_answer, finding, inspect_all};
 use super::errors::invalid_field;
+use super::parse;
+use crate::cluster::Cluster;
 use quorate_core::{ProviderName, Record, millis as ms};
 use quorate_inspect::drill::DrillFinding;
 use quorate_inspect::{
@@ -139,20 +139,20 @@ fn inspection(request: v1::CheckProvidersRequest) -> Result<InspectionRequest, S
         name,
         r#type,
     } = request;
-    let provider: Option<ProviderName> = convert::optional_name("provider", &provider)?;
-    let service = convert::optional_name("service", &service)?;
+    let provider: Option<ProviderName> = parse::optional_name("provider", &provider)?;
+    let service = parse::optional_name("service", &service)?;
     let record = if zone.is_empty() && name.is_empty() && r#type.is_empty() {
         None
     } else {
         let provider = provider
             .clone()
             .ok_or_else(|| invalid_field("provider", "is needed with a record"))?;
-        let (zone, name) = (convert::name("zone", &zone)?, convert::name("name", &name)?);
+        let (zone, name) = (parse::name("zone", &zone)?, parse::name("name", &name)?);
         let record = Record {
             provider,
             zone,
             name,
-            rtype: convert::name("type", &r#type)?,
+            rtype: parse::name("type", &r#type)?,
             ttl: 60,
         };
         if !record.name.is_in(&record.zone) {

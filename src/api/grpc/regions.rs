@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use tonic::Status;
 
 use super::admin::{Admin, duration, required};
-use super::convert;
 use super::drains::{self, Target};
+use super::parse;
 use quorate_core::{Action, Actor, Failback, RegionName, Response, State, Verdict};
 use quorate_proto::v1::{self, Consistency};
 
@@ -16,7 +16,7 @@ pub(super) async fn drain(
     request: v1::DrainRegionRequest,
 ) -> Result<v1::DrainRegionResponse, Status> {
     admin.cluster.redirect_to_leader()?;
-    let region: RegionName = convert::name("region", &request.region)?;
+    let region: RegionName = parse::name("region", &request.region)?;
     let action = Action::Drain {
         region: region.clone(),
         by: by.name.clone(),
@@ -34,7 +34,7 @@ pub(super) async fn undrain(
     by: Actor,
     request: v1::UndrainRegionRequest,
 ) -> Result<v1::UndrainRegionResponse, Status> {
-    let region: RegionName = convert::name("region", &request.region)?;
+    let region: RegionName = parse::name("region", &request.region)?;
     let undrain = Action::Undrain {
         region: region.clone(),
     };

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::cluster::Cluster;
 use super::errors::{UNCONFIRMED, forbidden, refused};
 use super::preview::preview_removal;
+use crate::cluster::Cluster;
 use quorate_core::{Actor, Refusal, ServiceName, ServiceState, State};
 use quorate_proto::v1;
 

@@ -1,6 +1,6 @@
 //! `ListReplication`: how far the tables of inactive regions lag behind.
 
-use super::convert;
+use crate::convert;
 use quorate_core::{Region, ServiceState, State, millis};
 use quorate_proto::v1;
 

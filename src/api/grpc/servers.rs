@@ -6,9 +6,10 @@ use std::net::IpAddr;
 use tonic::Status;
 
 use super::admin::{Admin, duration, required};
-use super::convert::{self, texts};
 use super::drains::{self, Target};
+use super::parse;
 use super::watchdogs::require_version;
+use crate::convert::texts;
 use quorate_core::{Action, Actor, Region, Response, ServiceState, State, Verdict};
 use quorate_proto::v1::{self, Consistency};
 
@@ -18,7 +19,7 @@ pub(super) async fn drain(
     request: v1::DrainServerRequest,
 ) -> Result<v1::DrainServerResponse, Status> {
     admin.cluster.redirect_to_leader()?;
-    let address = convert::name("address", &request.address)?;
+    let address = parse::name("address", &request.address)?;
     let action = Action::DrainServer {
         address,
         by: by.name.clone(),
@@ -73,7 +74,7 @@ pub(super) async fn undrain(
     by: Actor,
     request: v1::UndrainServerRequest,
 ) -> Result<v1::UndrainServerResponse, Status> {
-    let address = convert::name("address", &request.address)?;
+    let address = parse::name("address", &request.address)?;
     let leaves_it_out = move |service: &&ServiceState| {
         !service.is_only_observed()
             && service

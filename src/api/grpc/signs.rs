@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::cluster::Cluster;
+use crate::cluster::Cluster;
 use quorate_core::{
     Action, LogTime, RegionName, ServiceName, State, WatchdogCertificate, WatchdogName,
     WatchdogReport,

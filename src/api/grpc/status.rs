@@ -4,12 +4,16 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::{Cluster, Consistency, STANDING_INTERVAL, Standing, convert};
-use crate::page::{self, vantage::Vantage};
+use crate::cluster::Cluster;
+use crate::convert;
+use crate::node_findings::NodeFindings;
 use crate::reads::survey;
+use crate::standing::{STANDING_INTERVAL, Standing};
+use crate::summary::headline;
 use crate::view::NodeView;
 use quorate_core::{Finding, ServiceName};
 use quorate_proto::v1;
+use quorate_proto::v1::Consistency;
 
 /// A node that waits so long for its quorum knows by then that it has none.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
@@ -45,14 +49,14 @@ async fn confirm(cluster: &dyn Cluster) -> bool {
 }
 
 fn read(view: &NodeView) -> v1::GetStatusResponse {
-    let vantage = Vantage::new(view);
+    let node_findings = NodeFindings::new(view);
     let state = &view.state;
     let mut services = vec![];
     if !matches!(view.standing, Standing::Retired(_)) {
         services.extend(state.services().iter().map(|(name, service)| Surveyed {
             name: name.clone(),
             active_regions: convert::texts(service.active_regions()),
-            findings: vantage.of_service(state, service),
+            findings: node_findings.of_service(state, service),
         }));
     }
     services.sort_by_key(|service| {
@@ -62,15 +66,15 @@ fn read(view: &NodeView) -> v1::GetStatusResponse {
         )
     });
 
-    let (severity, sentence) = page::headline(state, &vantage);
+    let (severity, sentence) = headline(state, &node_findings);
     v1::GetStatusResponse {
         sentence,
         severity: severity.word().to_owned(),
-        command: next_command(&vantage.findings, &services),
-        has_quorum: vantage.has_quorum(),
-        nodes: vantage.members.summaries(),
-        cluster: vantage.members.cluster,
-        findings: convert::findings(vantage.findings),
+        command: next_command(&node_findings.of_cluster, &services),
+        has_quorum: node_findings.has_quorum(),
+        nodes: node_findings.members.summaries(),
+        cluster: node_findings.members.cluster,
+        findings: convert::findings(node_findings.of_cluster),
         services: services.into_iter().map(summarise).collect(),
         read: Some(view.read),
     }

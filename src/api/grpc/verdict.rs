@@ -12,11 +12,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
-use super::cluster::Cluster;
 use super::errors::{refused, status};
 use super::history::{BUFFER as EXPORT_BUFFER, CHUNK, Exports, MAX_WAIT as EXPORT_WAIT};
 use super::watchers::{Rounds, Watch};
-use super::{convert, replication, steps};
+use super::{manual_switch, parse, replication};
+use crate::cluster::Cluster;
+use crate::convert::{self, steps};
 use crate::reads::compute;
 use quorate_base::runtime::unix_time;
 use quorate_core::{Epoch, Refusal, RegionName, ServiceName, ServiceState, State, millis};
@@ -66,14 +67,14 @@ impl Verdicts {
         name: &str,
         look: impl FnOnce(&State, &ServiceState) -> Result<T, Box<Status>> + Send,
     ) -> Result<(T, v1::ReadInfo), Status> {
-        let name: ServiceName = convert::name("service", name)?;
+        let name: ServiceName = parse::name("service", name)?;
         let look = |state: &State| match state.services().get(&name) {
             Some(service) => look(state, service),
             None => Err(Box::new(refused(Refusal::NoService(name.clone())))),
         };
         let (seen, read) = self
             .cluster
-            .read(convert::consistency(consistency), look)
+            .read(parse::consistency(consistency), look)
             .await?;
         Ok((seen.map_err(|status| *status)?, read))
     }
@@ -95,7 +96,7 @@ impl Verdicts {
         let look = |state: &State| look(state, state.services().values().collect());
         Ok(self
             .cluster
-            .read_all(convert::consistency(consistency), look)
+            .read_all(parse::consistency(consistency), look)
             .await?)
     }
 }
@@ -106,7 +107,7 @@ impl VerdictService for Verdicts {
         &self,
         request: Request<v1::GetStatusRequest>,
     ) -> Reply<v1::GetStatusResponse> {
-        let consistency = convert::consistency(request.into_inner().consistency);
+        let consistency = parse::consistency(request.into_inner().consistency);
         Ok(Response::new(
             super::status::get(&*self.cluster, consistency).await,
         ))
@@ -155,7 +156,7 @@ impl VerdictService for Verdicts {
         let services = message.services;
         let services: Vec<ServiceName> = services
             .iter()
-            .map(|name| convert::name("services", name))
+            .map(|name| parse::name("services", name))
             .collect::<Result<_, _>>()?;
         let permit = self.watchers.clone().try_acquire_owned().map_err(|_| {
             let message = format!("{MAX_WATCHERS} clients already watch this node");
@@ -194,7 +195,7 @@ impl VerdictService for Verdicts {
             consistency,
             outage,
         } = request.into_inner();
-        let to: Option<RegionName> = convert::optional_name("to", &to)?;
+        let to: Option<RegionName> = parse::optional_name("to", &to)?;
         let look = |state: &State, service: &ServiceState| {
             let name = &service.config().name;
             if let Some(region) = to
@@ -217,7 +218,7 @@ impl VerdictService for Verdicts {
                     .and_then(|to| steps::plan(state, service, to, outage)),
                 manual_switch: to
                     .as_ref()
-                    .and_then(|to| convert::manual_switch(state, service, to, outage)),
+                    .and_then(|to| manual_switch::preview(state, service, to, outage)),
                 ..convert::explanation(state, service, explanation)
             })
         };
@@ -340,7 +341,7 @@ impl VerdictService for Verdicts {
             epoch,
             consistency,
         } = request.into_inner();
-        let wanted: Option<ServiceName> = convert::optional_name("service", &service)?;
+        let wanted: Option<ServiceName> = parse::optional_name("service", &service)?;
         let epoch = Some(Epoch(epoch)).filter(|epoch| *epoch != Epoch(0));
         if let Some(name) = &wanted {
             let exists = |_: &State, service: &ServiceState| match epoch {
@@ -361,7 +362,7 @@ impl VerdictService for Verdicts {
         let copy = |state: &State| state.switches_of(wanted.as_ref());
         let (state, read) = self
             .cluster
-            .read(convert::consistency(consistency), copy)
+            .read(parse::consistency(consistency), copy)
             .await?;
         let exported = ExportInfo {
             cluster,

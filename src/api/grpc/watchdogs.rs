@@ -5,7 +5,8 @@ use tonic::{Code, Request, Response, Status};
 use super::admin::{Admin, required};
 use super::auth::caller;
 use super::errors::{refused, status};
-use super::{briefing, convert};
+use super::{briefing, parse};
+use crate::convert;
 use quorate_core::{
     Action, Actor, FencePause, LogTime, Refusal, Response as Applied, RosterMember, ServiceName,
     ServiceState, State, Upkeep, WatchdogId, millis,
@@ -30,7 +31,7 @@ impl Admin {
         service: &str,
         upkeep: Upkeep,
     ) -> Result<(bool, Option<v1::Consequences>), Status> {
-        let service = convert::name("service", service)?;
+        let service = parse::name("service", service)?;
         let (known, _) = self
             .cluster
             .read(v1::Consistency::Linearizable, require_version)
@@ -47,7 +48,7 @@ impl WatchdogService for Admin {
         &self,
         request: Request<v1::ListWatchdogsRequest>,
     ) -> Reply<v1::ListWatchdogsResponse> {
-        let name = convert::name("service", &request.into_inner().service)?;
+        let name = parse::name("service", &request.into_inner().service)?;
         let (answer, _) = self
             .cluster
             .read(v1::Consistency::Linearizable, |state| list(state, &name))
@@ -94,8 +95,8 @@ impl WatchdogService for Admin {
             name,
         } = request.into_inner();
         let id = WatchdogId {
-            region: convert::name("region", &region)?,
-            name: convert::name("name", &name)?,
+            region: parse::name("region", &region)?,
+            name: parse::name("name", &name)?,
         };
         self.keep_up(by, &service, Upkeep::Forget(id)).await?;
         Ok(Response::new(v1::ForgetWatchdogResponse {}))

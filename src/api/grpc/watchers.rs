@@ -15,8 +15,10 @@ use tonic::{Code, Request, Status};
 
 use super::auth::check_certificate;
 use super::errors::status;
-use super::{Cluster, ClusterError, STANDING_INTERVAL, Standing, convert};
+use crate::cluster::{Cluster, ClusterError};
+use crate::convert;
 use crate::reads::{compute, survey};
+use crate::standing::{STANDING_INTERVAL, Standing};
 use quorate_core::{Position, ServiceName, State};
 use quorate_proto::v1;
 

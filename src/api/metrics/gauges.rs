@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{help, text};
+use crate::convert::steps;
 use crate::findings;
-use crate::grpc::{self, MAX_STATE_AGE, ReadInfo, Standing};
+use crate::standing::Standing;
 use crate::view::NodeView;
 use quorate_core::{
     Condition, DrainProgress, FailoverStatus, Finding, FindingKind, Phase, Sabotage, ServiceState,
     State, Verdict,
 };
-use quorate_proto::v1::{MemberHealth, MemberStatus};
+use quorate_proto::MAX_STATE_AGE;
+use quorate_proto::v1::{MemberHealth, MemberStatus, ReadInfo};
 use quorate_stored::upgrade::names::metrics::earlier_name;
 
 /// The lines of each gauge. The format wants them together.
@@ -115,7 +117,7 @@ fn gauges(out: &mut Gauges, state: &State, read: ReadInfo, has_quorum: bool) -> 
 fn step_gauges(out: &mut Gauges, state: &State) {
     for (name, service) in state.services() {
         if let Some(hold) = state.step_hold(service) {
-            let by = grpc::steps::hold_word(&hold);
+            let by = steps::hold_word(&hold);
             out.set(
                 "quorate_service_switch_held",
                 &[("service", name.as_str()), ("by", by)],

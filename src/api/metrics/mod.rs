@@ -15,9 +15,10 @@ use metrics::{counter, describe_counter, describe_histogram};
 
 pub use self::counters::Counters;
 use self::counters::Value;
-use crate::grpc::{self, Cluster};
+use crate::cluster::Cluster;
 use crate::http::Answers;
 use crate::long_text::LongText;
+use crate::stale_reads;
 use crate::view::NodeView;
 use quorate_core::{Cause, State};
 
@@ -69,11 +70,11 @@ impl NodeAnswers {
 
 impl Answers for NodeAnswers {
     fn ready(&self) -> Result<(), String> {
-        grpc::ready(&*self.cluster)
+        stale_reads::ready(&*self.cluster)
     }
 
     fn verdicts(&self) -> LongText {
-        grpc::verdicts_json(&*self.cluster)
+        stale_reads::verdicts_json(&*self.cluster)
     }
 
     fn metrics(&self) -> LongText {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::grpc::Cluster;
+use crate::cluster::Cluster;
 use quorate_core::{NodeId, RegionName, ServiceState, Site, State};
 use quorate_probe::RECENT_CHECKS;
 use quorate_proto::raft::{Check, EndpointChecks};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::grpc::ReadInfo;
 use quorate_base::runtime::WallClock;
 use quorate_core::{Site, State, millis};
+use quorate_proto::v1::ReadInfo;
 
 /// Sent every second, so that the browser knows the age of everything else.
 #[derive(Serialize)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::commands::{self, Command};
-use super::vantage::Vantage;
-use super::wording::{Line, Problem};
+use crate::node_findings::NodeFindings;
+use crate::summary::wording::{Line, Problem};
 use quorate_core::{NodeId, ServiceName, Site, State};
 use quorate_proto::v1;
 
@@ -26,10 +26,12 @@ pub(super) struct ClusterPart {
 }
 
 impl ClusterPart {
-    pub fn new(state: &State, vantage: &Vantage) -> Self {
-        let Vantage {
-            members, findings, ..
-        } = vantage;
+    pub fn new(state: &State, node_findings: &NodeFindings) -> Self {
+        let NodeFindings {
+            members,
+            of_cluster,
+            ..
+        } = node_findings;
         let checks = state.self_checks().into_values();
         let blind = checks.filter_map(|check| Some((check.site, check.blind?)));
         Self {
@@ -37,8 +39,8 @@ impl ClusterPart {
             node: members.answered_by,
             release: env!("CARGO_PKG_VERSION"),
             leader: members.leader,
-            findings: findings.iter().map(Line::from).collect(),
-            problems: findings.iter().map(Problem::from).collect(),
+            findings: of_cluster.iter().map(Line::from).collect(),
+            problems: of_cluster.iter().map(Problem::from).collect(),
             members: members.members.iter().map(without_progress).collect(),
             blind: blind.collect(),
             services: state.services().keys().cloned().collect(),

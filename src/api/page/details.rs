@@ -7,9 +7,10 @@ use serde::Serialize;
 use super::commands::{self, Command};
 use super::placement::{self, Status};
 use super::timeline::Time;
-use super::vantage::Vantage;
-use super::wording::{Line, Problem, Readiness, reason};
-use crate::grpc::{Standing, convert, steps};
+use crate::convert::{self, steps};
+use crate::node_findings::NodeFindings;
+use crate::standing::Standing;
+use crate::summary::wording::{Line, Problem, Readiness, reason};
 use quorate_core::{RegionName, ServiceState, Severity, State};
 use quorate_proto::v1;
 
@@ -47,8 +48,8 @@ struct Nameservers {
 }
 
 impl ServicePart {
-    pub fn new(state: &State, service: &ServiceState, vantage: &Vantage) -> Self {
-        let findings = vantage.of_service(state, service);
+    pub fn new(state: &State, service: &ServiceState, node_findings: &NodeFindings) -> Self {
+        let findings = node_findings.of_service(state, service);
         let problems = findings.iter().filter(|finding| {
             finding.explained_by.is_none() && finding.severity() <= Severity::Warning
         });
@@ -72,7 +73,7 @@ impl ServicePart {
         let mut explanation = explain(state, service);
         let phase = explanation.verdict.as_ref().map(v1::ServiceVerdict::phase);
         let (mut status, mut headline) = placement::present(service, phase.unwrap_or_default());
-        if !vantage.has_quorum() {
+        if !node_findings.has_quorum() {
             status = Status::Undecided;
             headline = format!("Unknown without a leader. Last known: {headline}");
             explanation = without_quorum(explanation);

@@ -13,9 +13,11 @@ use tokio_util::task::AbortOnDropHandle;
 use super::checks::{self, AllChecks};
 use super::cluster::ClusterPart;
 use super::details::ServicePart;
-use super::vantage::Vantage;
 use super::{clock, event_stream, json, overview, timeline};
-use crate::{grpc::Cluster, reads::survey, view::NodeView};
+use crate::cluster::Cluster;
+use crate::node_findings::NodeFindings;
+use crate::reads::survey;
+use crate::view::NodeView;
 use quorate_core::printable;
 use quorate_leader::VerdictChange;
 
@@ -147,11 +149,11 @@ fn read_events(
     };
 
     let state = &view.state;
-    let vantage = Vantage::new(view);
+    let node_findings = NodeFindings::new(view);
     add("now".to_owned(), json(&clock::now(state, view.read)));
     add(
         "cluster".to_owned(),
-        json(&ClusterPart::new(state, &vantage)),
+        json(&ClusterPart::new(state, &node_findings)),
     );
     add(
         "timeline".to_owned(),
@@ -160,7 +162,7 @@ fn read_events(
     for (name, service) in state.services() {
         add(
             format!("service/{name}"),
-            json(&ServicePart::new(state, service, &vantage)),
+            json(&ServicePart::new(state, service, &node_findings)),
         );
         add(
             format!("checks/{name}"),

@@ -1,9 +1,9 @@
 //! The status page: what a person wants to know at 3 a.m., read-only, from any node.
 //!
 //! ```text
-//! findings ─▶ vantage ─┬▶ a row for each service ─▶ overview and summary, shared ─▶ /overview of a viewer ─▶ page.js
-//!                      └▶ details ─┬─ of the service that is open ──────────────────────▲
-//!                                  └─ of all ─▶ feed ─▶ /events
+//! findings ─┬▶ a row for each service ─▶ overview and summary, shared ─▶ /overview of a viewer ─▶ page.js
+//!           └▶ details ─┬─ of the service that is open ──────────────────────▲
+//!                       └─ of all ─▶ feed ─▶ /events
 //! ```
 //! The core decides what is wrong. This module words it, and the browser arranges it.
 //! The page is three plain files in the binary. It loads nothing from elsewhere, and the browser runs no other script on it.
@@ -18,12 +18,8 @@ mod feed;
 mod overview;
 mod placement;
 mod query;
-mod row;
-mod summary;
 mod timeline;
-pub(crate) mod vantage;
 mod viewer;
-mod wording;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -41,9 +37,9 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 pub use access::Access;
-pub(crate) use overview::headline;
 
-use super::{grpc::Cluster, http::LIFETIME};
+use super::http::LIFETIME;
+use crate::cluster::Cluster;
 
 /// How often viewers get what changed.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -6,12 +6,12 @@ use serde::Serialize;
 
 use super::cluster::ClusterPart;
 use super::query::Query;
-use super::row::Row;
-use super::summary::Summary;
-use super::vantage::Vantage;
 use super::{json, timeline};
+use crate::node_findings::NodeFindings;
+use crate::summary::row::Row;
+use crate::summary::{Summary, read_rows};
 use crate::view::NodeView;
-use quorate_core::{ServiceName, Severity, State};
+use quorate_core::ServiceName;
 use quorate_leader::VerdictChange;
 
 /// How many rows a viewer gets at most, and how many bytes of them.
@@ -24,7 +24,7 @@ const SERVICES_A_SECOND: u64 = 300;
 const LONGEST_USE_SECONDS: u64 = 5;
 
 pub(super) struct Overview {
-    pub vantage: Vantage,
+    pub node_findings: NodeFindings,
     /// These three are JSON.
     pub cluster: String,
     pub summary: String,
@@ -43,16 +43,16 @@ pub(super) struct Grid<'r> {
 
 impl Overview {
     pub fn new(view: &NodeView, changes: &[VerdictChange]) -> Self {
-        let vantage = Vantage::new(view);
-        let mut part = ClusterPart::new(&view.state, &vantage);
+        let node_findings = NodeFindings::new(view);
+        let mut part = ClusterPart::new(&view.state, &node_findings);
         part.drop_long_lists();
         let events = timeline::events(&view.state, changes, None, EVENTS);
-        let rows = read_rows(&view.state, &vantage);
+        let rows = read_rows(&view.state, &node_findings);
         Self {
             cluster: json(&part),
-            summary: json(&Summary::new(&rows, &vantage.findings)),
+            summary: json(&Summary::new(&rows, &node_findings.of_cluster)),
             timeline: json(&events),
-            vantage,
+            node_findings,
             rows,
         }
     }
@@ -110,20 +110,4 @@ impl Overview {
 pub(super) fn lifetime(services: usize) -> Duration {
     let seconds = services as u64 / SERVICES_A_SECOND;
     Duration::from_secs(seconds.clamp(1, LONGEST_USE_SECONDS))
-}
-
-/// The level and the sentence at the top of the page.
-pub(crate) fn headline(state: &State, vantage: &Vantage) -> (Severity, String) {
-    let rows = read_rows(state, vantage);
-    let summary = Summary::new(&rows, &vantage.findings);
-    (summary.level, summary.sentence)
-}
-
-fn read_rows(state: &State, vantage: &Vantage) -> Vec<Row> {
-    let services = state.services().values();
-    let mut rows: Vec<_> = services
-        .map(|service| Row::new(state, service, vantage))
-        .collect();
-    rows.sort_by_key(|row| row.condition);
-    rows
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::grpc::convert;
+use crate::convert;
 use quorate_core::{AuditEntry, AuditOutcome, LogTime, ServiceName, Stamp, State};
 use quorate_leader::VerdictChange;
 

@@ -17,7 +17,7 @@ use super::details::ServicePart;
 use super::overview::Overview;
 use super::query::Query;
 use super::{INTERVAL, clock, event_stream, json, timeline};
-use crate::grpc::Cluster;
+use crate::cluster::Cluster;
 use crate::reads::{compute, survey};
 use crate::view::NodeView;
 use quorate_core::printable;
@@ -152,7 +152,7 @@ impl Viewer {
                 return;
             };
             let events = timeline::events(state, &changes, Some(name), timeline::LONGEST);
-            let details = ServicePart::new(state, service, &overview.vantage);
+            let details = ServicePart::new(state, service, &overview.node_findings);
             parts.insert("service", json(&details));
             parts.insert("checks", json(&checks::of_service(state, service, &checks)));
             parts.insert("timeline", json(&events));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::api::grpc::{Cluster as _, ClusterError};
+use quorate::api::cluster::{Cluster as _, ClusterError};
 use quorate::core::{Action, Response, State};
 use tokio::runtime::{Builder, Runtime};
 

@@ -5,7 +5,8 @@
 use prost::Message;
 use tonic::{Code, Status};
 
-use super::{admin, audit, convert, errors};
+use super::{admin, audit, errors, parse};
+use crate::convert;
 use quorate_base::fuzz::{Target, split_kind, with_kind};
 use quorate_core::{Epoch, RegionName, Rule, ServiceName, ServiceState, State};
 use quorate_proto::v1;
@@ -39,7 +40,7 @@ fn request(input: &[u8]) {
     match kind {
         0 => {
             if let Ok(v1::AddMemberRequest { member }) = Message::decode(bytes)
-                && let Some((id, _, address)) = refused(convert::member(member))
+                && let Some((id, _, address)) = refused(parse::member(member))
             {
                 assert!(id > 0 && !address.contains(char::is_control));
             }
@@ -55,11 +56,11 @@ fn request(input: &[u8]) {
             else {
                 return;
             };
-            let _ = refused(convert::name::<ServiceName>("service", &service));
-            let _ = refused(convert::name::<RegionName>("to", &to));
+            let _ = refused(parse::name::<ServiceName>("service", &service));
+            let _ = refused(parse::name::<RegionName>("to", &to));
             let _: Vec<_> = overrides
                 .iter()
-                .map(|rule| refused(convert::name::<Rule>("overrides", rule)))
+                .map(|rule| refused(parse::name::<Rule>("overrides", rule)))
                 .collect();
             let _ = refused(admin::bounded(reason));
         }
@@ -80,7 +81,7 @@ fn request(input: &[u8]) {
             let Ok(v1::ListServicesRequest { consistency }) = Message::decode(bytes) else {
                 return;
             };
-            let _ = convert::consistency(consistency);
+            let _ = parse::consistency(consistency);
         }
     }
 }

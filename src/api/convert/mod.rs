@@ -1,43 +1,14 @@
-//! Converts between the domain and the protocol. Requests are not trusted: names are parsed, enum values looked up.
+//! The domain as messages of `quorate.v1`. gRPC sends them, and the page and `/v1/verdicts` show them as JSON.
 
-use tonic::Status;
+pub mod steps;
 
-use super::errors::invalid_field;
-use super::steps;
-use quorate_base::tls::is_person;
 use quorate_core::{
     Condition, Epoch, Explanation, Finding, Holder, LagBound, LogTime, NodeId, Opinion, Outcome,
     Phase, Region, RegionEvidence, RegionName, Revocation, Rollout, RolloutStatus, RuleForecast,
-    RuleOutcome, RuleResult, RunEvidence, SelfCheckEvidence, ServiceName, ServiceState, Site,
-    State, Switch, SwitchStatus, Verdict, Vote, is_host_and_port, millis as ms,
+    RuleOutcome, RuleResult, RunEvidence, SelfCheckEvidence, ServiceName, ServiceState, State,
+    Switch, SwitchStatus, Verdict, Vote, millis as ms,
 };
 use quorate_proto::v1;
-
-/// How old an answer may be. An unknown value means the stricter one.
-pub fn consistency(value: i32) -> v1::Consistency {
-    v1::Consistency::try_from(value).unwrap_or_default()
-}
-
-/// Parses a name; the error says which field is wrong and why.
-pub fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
-    field: &str,
-    text: &str,
-) -> Result<T, Status> {
-    text.parse()
-        .map_err(|error: T::Err| invalid_field(field, error.to_string()))
-}
-
-/// As [`name`], for a field that may be empty.
-pub fn optional_name<T: std::str::FromStr<Err: std::fmt::Display>>(
-    field: &str,
-    text: &str,
-) -> Result<Option<T>, Status> {
-    if text.is_empty() {
-        Ok(None)
-    } else {
-        name(field, text).map(Some)
-    }
-}
 
 fn opinion(opinion: Opinion) -> v1::Opinion {
     match opinion {
@@ -112,7 +83,7 @@ fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1:
     }
 }
 
-pub(super) fn findings(findings: Vec<Finding>) -> Vec<v1::StatusFinding> {
+pub fn findings(findings: Vec<Finding>) -> Vec<v1::StatusFinding> {
     let convert = |finding: Finding| v1::StatusFinding {
         key: finding.key(),
         kind: finding.kind.word().to_owned(),
@@ -130,7 +101,7 @@ pub(super) fn findings(findings: Vec<Finding>) -> Vec<v1::StatusFinding> {
 }
 
 /// The condition of a service with these findings.
-pub(super) fn condition(findings: &[Finding]) -> Condition {
+pub fn condition(findings: &[Finding]) -> Condition {
     findings
         .first()
         .map_or(Condition::Fine, |worst| worst.condition)
@@ -278,7 +249,7 @@ pub fn rule(now: LogTime, result: RuleResult<impl ToString>) -> v1::RuleResult {
     }
 }
 
-fn explained(now: LogTime, explained: RuleForecast) -> v1::RuleResult {
+pub fn explained(now: LogTime, explained: RuleForecast) -> v1::RuleResult {
     let RuleForecast { result, forecast } = explained;
     v1::RuleResult {
         earliest_in_ms: forecast.map(|at| ms(at.since(now))),
@@ -317,39 +288,7 @@ pub fn explanation(
     }
 }
 
-/// What `StartSwitch` would answer.
-pub(super) fn manual_switch(
-    state: &State,
-    service: &ServiceState,
-    to: &RegionName,
-    is_outage: bool,
-) -> Option<v1::ManualSwitch> {
-    let explanation = state.explain_manual(service, to, is_outage)?;
-    let placement = state.place(service, explanation.intent.as_ref()?);
-    let rules = explanation.rules.into_iter();
-    let mut answer = v1::ManualSwitch {
-        conclusion: explanation.conclusion,
-        is_allowed: explanation.due,
-        blocked_by: explanation.blocked_by.map(|rule| rule.to_string()),
-        rules: rules
-            .map(|rule| explained(state.log_time(), rule))
-            .collect(),
-        placement: placement.map_or_else(|_| to.to_string(), |placement| placement.to_string()),
-    };
-    // The forecast supposes that the region recovers in this moment, and nothing says so.
-    if service.verdict(to) == Verdict::Down {
-        for rule in &mut answer.rules {
-            rule.earliest_in_ms = None;
-        }
-    }
-    if let Err(refusal) = steps::check_start(state, &service.config().name, to, is_outage) {
-        answer.is_allowed = false;
-        answer.conclusion = format!("A switch to {to} would be refused: {}.", refusal.message());
-    }
-    Some(answer)
-}
-
-pub(super) fn texts(items: impl IntoIterator<Item: ToString>) -> Vec<String> {
+pub fn texts(items: impl IntoIterator<Item: ToString>) -> Vec<String> {
     items.into_iter().map(|item| item.to_string()).collect()
 }
 
@@ -358,7 +297,7 @@ pub fn text(text: &str) -> Option<String> {
     Some(text.to_owned()).filter(|text| !text.is_empty())
 }
 
-pub(super) fn switch_status(status: SwitchStatus) -> v1::SwitchStatus {
+pub fn switch_status(status: SwitchStatus) -> v1::SwitchStatus {
     match status {
         SwitchStatus::Authorised => v1::SwitchStatus::Authorised,
         SwitchStatus::Written => v1::SwitchStatus::Written,
@@ -369,26 +308,12 @@ pub(super) fn switch_status(status: SwitchStatus) -> v1::SwitchStatus {
     }
 }
 
-pub(super) fn timestamp(wall_ms: u64) -> Option<prost_types::Timestamp> {
+pub fn timestamp(wall_ms: u64) -> Option<prost_types::Timestamp> {
     let nanos = i32::try_from(wall_ms % 1000 * 1_000_000).ok()?;
     Some(prost_types::Timestamp {
         seconds: i64::try_from(wall_ms / 1000).ok()?,
         nanos,
     })
-}
-
-/// The holder of certificates.
-pub fn holder(holder: Option<v1::Holder>) -> Result<Holder, Status> {
-    match holder.unwrap_or_default() {
-        v1::Holder { person, node_id: 0 } if is_person(&person) => Ok(Holder::Person(person)),
-        v1::Holder { person, node_id } if person.is_empty() && node_id > 0 => {
-            Ok(Holder::Node(node_id))
-        }
-        _ => Err(invalid_field(
-            "holder",
-            "give the name of a person as in the certificate, or the id of a node",
-        )),
-    }
 }
 
 /// A revocation.
@@ -491,7 +416,7 @@ pub fn evidence(switch: &Switch) -> v1::Evidence {
     }
 }
 
-pub(super) fn lost_writes(lost: &LagBound) -> v1::LostWrites {
+pub fn lost_writes(lost: &LagBound) -> v1::LostWrites {
     v1::LostWrites {
         bound_ms: lost.bound.map(ms),
         detail: lost.text.to_string(),
@@ -560,20 +485,4 @@ pub fn find_switch(service: &ServiceState, epoch: Epoch) -> Option<&Switch> {
     service
         .switches()
         .find(|switch| epoch == Epoch(0) || switch.epoch == epoch)
-}
-
-/// A member that a caller names.
-pub fn member(member: Option<v1::Member>) -> Result<(NodeId, Site, String), Status> {
-    let member = member.ok_or_else(|| invalid_field("member", "is missing"))?;
-    if member.id == 0 {
-        return Err(invalid_field("member.id", "must be from 1"));
-    }
-    let site = name("member.site", &member.site)?;
-    if !is_host_and_port(&member.address)
-        || member.address.len() > 300
-        || member.address.contains(char::is_control)
-    {
-        return Err(invalid_field("member.address", "must be HOST:PORT"));
-    }
-    Ok((member.id, site, member.address))
 }

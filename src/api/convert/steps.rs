@@ -1,14 +1,9 @@
 //! The steps of switches as messages.
 
-use tonic::{Code, Status};
-
-use super::convert;
-use super::errors::status;
-use super::watchdogs::require_version;
+use crate::convert;
 use quorate_core::{
-    InOutage, NextMove, Preflight, Procedure, RegionName, RuleResult, Sentence, ServiceName,
-    ServiceState, State, StepHold, StepRun, StepStatus, StepWait, Switch, SwitchStatus, Work,
-    WriterObstacle, millis,
+    InOutage, NextMove, Preflight, Procedure, RegionName, RuleResult, Sentence, ServiceState,
+    State, StepHold, StepRun, StepStatus, StepWait, Switch, SwitchStatus, Work, millis,
 };
 use quorate_proto::v1;
 
@@ -65,7 +60,7 @@ pub fn hold_word(hold: &StepHold) -> &'static str {
 }
 
 /// What a person's switch to `to` would run.
-pub(super) fn plan(
+pub fn plan(
     state: &State,
     service: &ServiceState,
     to: &RegionName,
@@ -94,7 +89,7 @@ fn gates(state: &State, results: Vec<RuleResult>) -> Vec<v1::RuleResult> {
         .collect()
 }
 
-pub(super) fn approval(procedure: Option<&Procedure>) -> Option<v1::Approval> {
+pub fn approval(procedure: Option<&Procedure>) -> Option<v1::Approval> {
     let approval = procedure?.approval.as_ref()?;
     Some(v1::Approval {
         by: approval.by.clone(),
@@ -102,7 +97,7 @@ pub(super) fn approval(procedure: Option<&Procedure>) -> Option<v1::Approval> {
     })
 }
 
-pub(super) fn warnings(procedure: Option<&Procedure>) -> Vec<String> {
+pub fn warnings(procedure: Option<&Procedure>) -> Vec<String> {
     match procedure.and_then(|procedure| procedure.preflight.as_ref()) {
         Some(Preflight::Passed { warnings, .. }) => warnings.clone(),
         Some(Preflight::Skipped { by, reason }) => vec![format!(
@@ -112,42 +107,8 @@ pub(super) fn warnings(procedure: Option<&Procedure>) -> Vec<String> {
     }
 }
 
-/// Refuses a person's switch that the watchdogs would hold. At cluster version 0 nothing would hold it.
-pub(super) fn check_start(
-    state: &State,
-    name: &ServiceName,
-    to: &RegionName,
-    is_outage: bool,
-) -> Result<(), Status> {
-    if is_outage {
-        require_version(state)?;
-    }
-    let Some(service) = state
-        .services()
-        .get(name)
-        .filter(|service| service.config().region(to).is_some())
-    else {
-        return Ok(());
-    };
-    let is_planned = !is_outage
-        && service
-            .writer()
-            .is_some_and(|writer| service.is_live(writer));
-    match service.obstacle_to_fence(to, state.log_time()) {
-        Some(obstacle) if is_planned || matches!(obstacle, WriterObstacle::Paused { .. }) => {
-            Err(status(
-                Code::FailedPrecondition,
-                "WATCHDOG",
-                obstacle.to_string(),
-                [],
-            ))
-        }
-        _ => Ok(()),
-    }
-}
-
 /// The steps of a switch with this status.
-pub(super) fn list(procedure: Option<&Procedure>, switch: SwitchStatus) -> Vec<v1::Step> {
+pub fn list(procedure: Option<&Procedure>, switch: SwitchStatus) -> Vec<v1::Step> {
     let Some(procedure) = procedure else {
         return vec![];
     };

@@ -9,10 +9,10 @@ use crate::view::NodeView;
 use quorate_core::{EndpointId, Finding, FindingKind, ServiceState, State};
 use quorate_proto::v1::ListMembersResponse;
 
-pub(crate) struct Vantage {
+pub(crate) struct NodeFindings {
     pub members: ListMembersResponse,
-    /// Of the whole cluster, the worst first.
-    pub findings: Vec<Finding>,
+    /// The worst first.
+    pub of_cluster: Vec<Finding>,
     /// Whether this node's last check of each endpoint passed. `None` while there is a quorum.
     own_checks: Option<BTreeMap<EndpointId, bool>>,
 }
@@ -24,11 +24,11 @@ pub(crate) struct OwnProbes {
     failed: usize,
 }
 
-impl Vantage {
+impl NodeFindings {
     pub fn new(view: &NodeView) -> Self {
         Self {
             members: view.members.clone(),
-            findings: findings::of_cluster(&view.state, &view.members, &view.standing),
+            of_cluster: findings::of_cluster(&view.state, &view.members, &view.standing),
             own_checks: view.own_checks.clone(),
         }
     }
@@ -62,7 +62,7 @@ impl Vantage {
             Finding::sort(&mut findings);
         }
 
-        let on_page = findings.iter().chain(&self.findings);
+        let on_page = findings.iter().chain(&self.of_cluster);
         let kinds: Vec<_> = on_page.map(|finding| finding.kind).collect();
         for finding in &mut findings {
             finding.explained_by.take_if(|kind| !kinds.contains(kind));
@@ -74,7 +74,7 @@ impl Vantage {
         let name = Some(&service.config().name);
         let consequence = |kind, text: &str| {
             let mut finding = Finding::new(kind, name, "", text);
-            finding.explained_by = self.findings.first().map(|worst| worst.kind);
+            finding.explained_by = self.of_cluster.first().map(|worst| worst.kind);
             finding
         };
         let mut findings = vec![

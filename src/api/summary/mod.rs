@@ -1,12 +1,16 @@
 //! The whole cluster in one sentence and a few counts. Its size does not grow with the number of services.
 
+pub(crate) mod row;
+pub(crate) mod wording;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::row::{Health, Role, Row, abridge};
-use quorate_core::{Condition, Finding, FindingKind, RegionName, Severity};
+use self::row::{Health, Role, Row, abridge};
+use crate::node_findings::NodeFindings;
+use quorate_core::{Condition, Finding, FindingKind, RegionName, Severity, State};
 
 /// How many conditions the sentence names.
 const NAMED_CONDITIONS: usize = 3;
@@ -14,7 +18,7 @@ const NAMED_CONDITIONS: usize = 3;
 const REGIONS: usize = 12;
 
 #[derive(Serialize)]
-pub(super) struct Summary<'r> {
+pub(crate) struct Summary<'r> {
     pub level: Severity,
     pub sentence: String,
     /// The worst first.
@@ -84,6 +88,23 @@ impl<'r> Summary<'r> {
             regions: regions.into_iter().take(REGIONS).collect(),
         }
     }
+}
+
+/// The level and the sentence at the top of the page and of `status`.
+pub(crate) fn headline(state: &State, node_findings: &NodeFindings) -> (Severity, String) {
+    let rows = read_rows(state, node_findings);
+    let summary = Summary::new(&rows, &node_findings.of_cluster);
+    (summary.level, summary.sentence)
+}
+
+/// The worst first.
+pub(crate) fn read_rows(state: &State, node_findings: &NodeFindings) -> Vec<Row> {
+    let services = state.services().values();
+    let mut rows: Vec<_> = services
+        .map(|service| Row::new(state, service, node_findings))
+        .collect();
+    rows.sort_by_key(|row| row.condition);
+    rows
 }
 
 /// Dead ones with traffic come first, then those that are down for the most services.

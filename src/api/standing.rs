@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::convert;
+use crate::convert;
 use quorate_core::{Finding, FindingKind, ServiceName};
 use quorate_proto::v1;
 

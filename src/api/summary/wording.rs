@@ -6,7 +6,7 @@ use quorate_core::{Condition, Finding, FindingKind, Severity};
 
 /// A finding in JSON.
 #[derive(Serialize)]
-pub(super) struct Line {
+pub(crate) struct Line {
     key: String,
     kind: &'static str,
     severity: Severity,
@@ -37,7 +37,7 @@ impl From<&Finding> for Line {
 
 /// A finding as one sentence, for programs that read `problems`.
 #[derive(Serialize)]
-pub(super) struct Problem {
+pub(crate) struct Problem {
     is_urgent: bool,
     text: String,
 }
@@ -61,7 +61,7 @@ impl From<&Finding> for Problem {
 /// Whether traffic would move if the active region died now.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Readiness {
+pub(crate) enum Readiness {
     Protected,
     AtRisk,
     NotProtected,
@@ -85,7 +85,7 @@ impl Readiness {
 }
 
 /// The words of a finding for a place that names its condition already.
-pub(super) fn reason(finding: &Finding) -> String {
+pub(crate) fn reason(finding: &Finding) -> String {
     match &finding.cause {
         Some(cause) if finding.condition.predicate(1).ends_with(&finding.text) => cause.clone(),
         _ => finding.to_string(),

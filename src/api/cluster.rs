@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 
-use super::Standing;
 use crate::reads::{compute, survey};
+use crate::standing::Standing;
 use quorate_base::tls::Identity;
 use quorate_core::{
     Action, Actor, EndpointId, Holder, LogTime, MembershipChange, NodeId, Position, ProviderName,

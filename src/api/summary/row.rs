@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::vantage::{OwnProbes, Vantage};
 use super::wording::{Readiness, reason};
+use crate::node_findings::{NodeFindings, OwnProbes};
 use quorate_core::{
     Availability, Condition, Finding, Region, RegionName, ServiceName, ServiceState, State, Switch,
     Verdict, abbreviate,
@@ -18,7 +18,7 @@ const DAYS: u32 = 7;
 const NOTE_LIMIT: usize = 140;
 
 #[derive(Serialize)]
-pub(super) struct Row {
+pub(crate) struct Row {
     pub name: ServiceName,
     /// The names of its records.
     record: String,
@@ -39,7 +39,7 @@ pub(super) struct Row {
 
 /// One region of the service.
 #[derive(Serialize)]
-pub(super) struct Cell {
+pub(crate) struct Cell {
     pub name: RegionName,
     pub health: Health,
     pub role: Role,
@@ -58,7 +58,7 @@ pub(super) struct Cell {
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Health {
+pub(crate) enum Health {
     Up,
     Degraded,
     Down,
@@ -67,7 +67,7 @@ pub(super) enum Health {
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Role {
+pub(crate) enum Role {
     Active,
     Standby,
 }
@@ -82,16 +82,16 @@ struct Week {
 }
 
 impl Row {
-    pub fn new(state: &State, service: &ServiceState, vantage: &Vantage) -> Self {
+    pub fn new(state: &State, service: &ServiceState, node_findings: &NodeFindings) -> Self {
         let config = service.config();
-        let findings = vantage.of_service(state, service);
+        let findings = node_findings.of_service(state, service);
         let condition = findings
             .first()
             .map_or(Condition::Fine, |worst| worst.condition);
 
         let regions = config.regions.iter().zip(service.endpoints());
         let regions = regions.map(|(region, endpoints)| {
-            Cell::new(state, service, region, vantage.own_probes(endpoints))
+            Cell::new(state, service, region, node_findings.own_probes(endpoints))
         });
         let last_move = service
             .switches()
@@ -124,7 +124,7 @@ fn note(findings: &[Finding], condition: Condition) -> String {
 }
 
 /// `a`, `a and b`, or `a and 2 more`.
-pub(super) fn abridge<T: ToString + Ord + Copy>(items: impl Iterator<Item = T>) -> String {
+pub(crate) fn abridge<T: ToString + Ord + Copy>(items: impl Iterator<Item = T>) -> String {
     let mut seen = BTreeSet::new();
     let items: Vec<_> = items
         .filter(|item| seen.insert(*item))

@@ -1,0 +1,75 @@
+//! What stands against a person's switch, before it is proposed.
+
+use tonic::{Code, Status};
+
+use super::errors::status;
+use super::watchdogs::require_version;
+use crate::convert::explained;
+use quorate_core::{RegionName, ServiceName, ServiceState, State, Verdict, WriterObstacle};
+use quorate_proto::v1;
+
+/// What `StartSwitch` would answer.
+pub(super) fn preview(
+    state: &State,
+    service: &ServiceState,
+    to: &RegionName,
+    is_outage: bool,
+) -> Option<v1::ManualSwitch> {
+    let explanation = state.explain_manual(service, to, is_outage)?;
+    let placement = state.place(service, explanation.intent.as_ref()?);
+    let rules = explanation.rules.into_iter();
+    let mut answer = v1::ManualSwitch {
+        conclusion: explanation.conclusion,
+        is_allowed: explanation.due,
+        blocked_by: explanation.blocked_by.map(|rule| rule.to_string()),
+        rules: rules
+            .map(|rule| explained(state.log_time(), rule))
+            .collect(),
+        placement: placement.map_or_else(|_| to.to_string(), |placement| placement.to_string()),
+    };
+    // The forecast supposes that the region recovers in this moment, and nothing says so.
+    if service.verdict(to) == Verdict::Down {
+        for rule in &mut answer.rules {
+            rule.earliest_in_ms = None;
+        }
+    }
+    if let Err(refusal) = check_start(state, &service.config().name, to, is_outage) {
+        answer.is_allowed = false;
+        answer.conclusion = format!("A switch to {to} would be refused: {}.", refusal.message());
+    }
+    Some(answer)
+}
+
+/// Refuses a person's switch that the watchdogs would hold. At cluster version 0 nothing would hold it.
+pub(super) fn check_start(
+    state: &State,
+    name: &ServiceName,
+    to: &RegionName,
+    is_outage: bool,
+) -> Result<(), Status> {
+    if is_outage {
+        require_version(state)?;
+    }
+    let Some(service) = state
+        .services()
+        .get(name)
+        .filter(|service| service.config().region(to).is_some())
+    else {
+        return Ok(());
+    };
+    let is_planned = !is_outage
+        && service
+            .writer()
+            .is_some_and(|writer| service.is_live(writer));
+    match service.obstacle_to_fence(to, state.log_time()) {
+        Some(obstacle) if is_planned || matches!(obstacle, WriterObstacle::Paused { .. }) => {
+            Err(status(
+                Code::FailedPrecondition,
+                "WATCHDOG",
+                obstacle.to_string(),
+                [],
+            ))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,64 @@
+//! Reads the fields of requests. They are not trusted: names are parsed, enum values looked up.
+
+use tonic::Status;
+
+use super::errors::invalid_field;
+use quorate_base::tls::is_person;
+use quorate_core::{Holder, NodeId, Site, is_host_and_port};
+use quorate_proto::v1;
+
+/// How old an answer may be. An unknown value means the stricter one.
+pub fn consistency(value: i32) -> v1::Consistency {
+    v1::Consistency::try_from(value).unwrap_or_default()
+}
+
+/// Parses a name; the error says which field is wrong and why.
+pub fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
+    field: &str,
+    text: &str,
+) -> Result<T, Status> {
+    text.parse()
+        .map_err(|error: T::Err| invalid_field(field, error.to_string()))
+}
+
+/// As [`name`], for a field that may be empty.
+pub fn optional_name<T: std::str::FromStr<Err: std::fmt::Display>>(
+    field: &str,
+    text: &str,
+) -> Result<Option<T>, Status> {
+    if text.is_empty() {
+        Ok(None)
+    } else {
+        name(field, text).map(Some)
+    }
+}
+
+/// The holder of certificates.
+pub fn holder(holder: Option<v1::Holder>) -> Result<Holder, Status> {
+    match holder.unwrap_or_default() {
+        v1::Holder { person, node_id: 0 } if is_person(&person) => Ok(Holder::Person(person)),
+        v1::Holder { person, node_id } if person.is_empty() && node_id > 0 => {
+            Ok(Holder::Node(node_id))
+        }
+        _ => Err(invalid_field(
+            "holder",
+            "give the name of a person as in the certificate, or the id of a node",
+        )),
+    }
+}
+
+/// A member that a caller names.
+pub fn member(member: Option<v1::Member>) -> Result<(NodeId, Site, String), Status> {
+    let member = member.ok_or_else(|| invalid_field("member", "is missing"))?;
+    if member.id == 0 {
+        return Err(invalid_field("member.id", "must be from 1"));
+    }
+    let site = name("member.site", &member.site)?;
+    if !is_host_and_port(&member.address)
+        || member.address.len() > 300
+        || member.address.contains(char::is_control)
+    {
+        return Err(invalid_field("member.address", "must be HOST:PORT"));
+    }
+    Ok((member.id, site, member.address))
+}
