@@ -279,6 +279,10 @@ fn nothing_is_unwrapped(name: &str, text: &str) -> Vec<String> {
 fn text_has_one_way_in_and_out(name: &str, text: &str) -> Vec<String> {
     let reads_people_s_files = [
         "src/cli/",
+        "src/client/",
+        "src/installer/",
+        "src/lease/",
+        "src/watchdog/",
         "src/config/",
         "src/base/settings/",
         "src/service_file/",
@@ -294,7 +298,7 @@ fn text_has_one_way_in_and_out(name: &str, text: &str) -> Vec<String> {
         let is_program = name.starts_with("src/") && !name.ends_with("/build.rs");
         if is_program && (line.contains("println!") || line.contains("print!")) {
             wrong.push(format!(
-                "{name}:{i}: write to a `Screen`, or use `cli::terminal`"
+                "{name}:{i}: write to a `Screen`, or use `client::terminal`"
             ));
         }
         if reads_people_s_files

@@ -4,7 +4,7 @@ use std::{io, process::ExitCode};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    if let Some(code) = quorate_cli::lease::run_internal(std::env::args_os()).await {
+    if let Some(code) = quorate_lease::run_internal(std::env::args_os()).await {
         return ExitCode::from(code);
     }
 

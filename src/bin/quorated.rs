@@ -4,14 +4,15 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use clap::{Args, CommandFactory, Parser, Subcommand};
-use quorate::cli::setup::{self, Setup};
-use quorate::cli::terminal::{note, say};
-use quorate::cli::{documents, reach};
+use quorate::cli::documents;
 use quorate::config::{self, NodeSection};
 use quorate::runtime::telemetry;
 use quorate::trial::{self, TryArguments};
 use quorate::{node, secret};
 use quorate_base::node_user::NodeUser;
+use quorate_client::terminal::{note, say};
+use quorate_installer::reach;
+use quorate_installer::setup::{self, Setup};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Each probe allocates and frees many small blocks. With the allocator of the C library, probing takes a tenth longer.

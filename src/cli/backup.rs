@@ -1,26 +1,24 @@
 //! `quoratectl backup` and `restore`: the cluster's whole state as a file, and the way back from it.
 
+use std::env;
 use std::fmt::Write as _;
-use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{env, fs};
 
 use clap::Args;
-use nix::unistd::{Gid, Uid, geteuid, setgid, setuid};
 use serde::Serialize;
 use tokio::{net::TcpStream, time::timeout};
 
-use super::connect::{Histories, Session};
-use super::failure::{Exit, Failure, usage};
-use super::files;
-use super::lease_holders::warning_of_restore;
-use super::output::{Screen, printable, table};
 use quorate_base::runtime::WallClock;
+use quorate_client::backup::save;
+use quorate_client::connect::Session;
+use quorate_client::failure::{Exit, Failure, usage};
+use quorate_client::files;
+use quorate_client::lease_holders::warning_of_restore;
+use quorate_client::linux::become_owner;
+use quorate_client::output::{Screen, printable, table};
 use quorate_config::{self as config, NodeSection};
 use quorate_core::{Actor, NodeId, RegionName, ServiceName, ServiceState, clip, instant, millis};
-use quorate_proto::v1;
 use quorate_raft::{Backup, Member, Restoration, StoppedNode};
 
 /// The longest backup that is read, in bytes.
@@ -131,34 +129,6 @@ pub async fn backup(
 ) -> Result<Exit, Failure> {
     let (bytes, backup) = save(&arguments.file, session).await?;
     show(&arguments.file, bytes, &backup, screen)
-}
-
-/// Creates the file. Returns its length and what it contains.
-pub(super) async fn save(file: &Path, session: &Session) -> Result<(usize, Backup), Failure> {
-    let mut new = files::create(file)?;
-    let request = v1::BackupRequest {
-        consistency: session.consistency(),
-    };
-    let mut stream = session.stream(request, Histories::backup).await?;
-    let mut bytes = vec![];
-    while let Some(part) = stream
-        .message()
-        .await
-        .map_err(|status| Failure::from_status(&status))?
-    {
-        bytes.extend_from_slice(&part.data);
-    }
-    // A connection that broke leaves only a part.
-    let backup = Backup::decode(&bytes).map_err(|error| {
-        Failure::new(
-            Exit::Unreachable,
-            format!("the backup did not arrive whole: {error}"),
-        )
-    })?;
-    new.write_all(&bytes)
-        .map_err(|error| files::cannot("write", file, error))?;
-    files::finish(new, file)?;
-    Ok((bytes.len(), backup))
 }
 
 /// Checks a backup that exists.
@@ -384,17 +354,4 @@ fn person(node: NodeId) -> Actor {
         name: clip(&name.unwrap_or_else(|| "root".to_owned()), 64),
         role: format!("shell of node {node}"),
     }
-}
-
-/// People run this as root, but the node does not, and must be able to read what this writes.
-pub fn become_owner(data: &Path) -> io::Result<()> {
-    let Ok(owner) = fs::metadata(data) else {
-        return Ok(());
-    };
-    if geteuid().is_root() && owner.uid() > 0 {
-        crate::linux::setgroups(&[])?;
-        setgid(Gid::from_raw(owner.gid()))?;
-        setuid(Uid::from_raw(owner.uid()))?;
-    }
-    Ok(())
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use super::connect::{Admin, Kind, Session};
-use super::failure::{Exit, Failure};
-use super::output::{Screen, count_services, ms, printable, some_of};
 use super::progress;
 use super::verdict::{age, without_leader};
+use quorate_client::connect::{Admin, Kind, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, count_services, ms, printable, some_of};
 use quorate_core::millis;
 use quorate_proto::v1::{self, Consistency, DrainStatus, DrainedService};
 

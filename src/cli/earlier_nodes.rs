@@ -1,7 +1,7 @@
 //! Nodes of Quorate 0.2.0 and earlier have no findings. This makes do with the fields that they have.
 
-use super::connect::{Admin, Kind, Session, Verdicts};
-use super::failure::Failure;
+use quorate_client::connect::{Admin, Kind, Session, Verdicts};
+use quorate_client::failure::Failure;
 use quorate_core::{FLAPPING, FindingKind, Severity};
 use quorate_proto::v1::{self, Phase, ServiceVerdict, StatusFinding, Verdict};
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 use clap::Args;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
-use super::connect::{Kind, Session, Verdicts};
 use super::earlier_nodes;
-use super::failure::{Exit, Failure};
-use super::output::{Screen, ms, printable, table};
 use super::switch::steps;
 use super::verdict::{age, headline, opinions, without_leader};
+use quorate_client::connect::{Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, ms, printable, table};
 use quorate_core::{Rule, earliest};
 use quorate_proto::v1::{self, ExplainResponse, RuleResult};
 

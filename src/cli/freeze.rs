@@ -5,9 +5,9 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 
-use super::connect::{Admin, Kind, Session, Verdicts};
-use super::failure::{Exit, Failure};
-use super::output::{Screen, printable};
+use quorate_client::connect::{Admin, Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, printable};
 use quorate_core::{human_duration, millis};
 use quorate_proto::v1::{self, ServiceVerdict};
 

@@ -1,22 +1,15 @@
-//! `quoratectl`: the cluster from a shell. One file a command family; it speaks the public API (`quorate.v1`) only. `restore`
-//! opens the store of a node, which must not run, and `cluster` reaches the nodes' machines over ssh. `setup` is a
-//! command of `quorated`.
+//! `quoratectl`: the cluster from a shell. Each family of commands has a file, and speaks only the public API (`quorate.v1`).
+//! `restore` opens the store of a node, which must not run. `cluster`, `lease` and `watchdog` have crates of their own.
 //!
 //! Absent on purpose: colours, and questions that no option can answer. Tables are for people and are never cut. JSON is for programs: it
-//! shows the API's messages, and beside them the keys of earlier releases. The exit code is a [`failure::Exit`].
+//! shows the API's messages, and beside them the keys of earlier releases. The exit code is an [`Exit`].
 
 mod backup;
-mod cluster;
-pub mod connect;
-mod consequences;
-pub mod context;
 pub mod documents;
 mod drain;
 mod dynamodb;
 mod earlier_nodes;
 mod explain;
-pub mod failure;
-pub mod files;
 mod findings;
 mod freeze;
 #[cfg(feature = "testing")]
@@ -24,41 +17,33 @@ mod freeze;
 pub mod fuzz;
 mod health_checks;
 mod history;
-pub mod lease;
-mod lease_holders;
-mod linux;
 pub mod local_probes;
-mod lookup;
 mod member;
 mod notify;
-mod output;
 mod pki;
 mod progress;
 mod provider;
 mod provider_test;
-pub mod reach;
 mod region;
 mod rollout;
 mod server;
 mod service;
-pub mod setup;
 mod status;
 mod suggestion;
 mod switch;
-pub mod terminal;
 mod verdict;
-pub mod watchdog;
 
 use std::{ffi::OsString, io::Write, path::PathBuf};
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use futures::future::LocalBoxFuture;
 
-pub use failure::Exit;
-use failure::Failure;
-use output::{Output, Screen};
+pub use quorate_client::failure::Exit;
+use quorate_client::failure::Failure;
+use quorate_client::output::{Output, Screen};
 pub use verdict::exit_code_of;
 
+use quorate_client::{connect, files};
 use quorate_stored::upgrade::names::commands::{self, Translation};
 
 /// clap lists commands in one block. This list is grouped by task and also names the commands one level down.
@@ -153,13 +138,13 @@ enum Command {
         subcommand,
         after_help = "Examples:\n  quoratectl lease run app eu-west-3 -- ./worker"
     )]
-    Lease(lease::Command),
+    Lease(quorate_lease::Command),
     /// Lets a database take writes in one region only
     #[command(subcommand)]
-    Watchdog(watchdog::Command),
+    Watchdog(quorate_watchdog::Command),
     /// Sets up, upgrades and replaces the nodes over ssh
     #[command(subcommand)]
-    Cluster(cluster::Command),
+    Cluster(quorate_installer::Command),
     /// Service files: write, check, apply, show and remove them
     #[command(subcommand)]
     Service(service::Command),
@@ -314,11 +299,13 @@ impl Cli {
             Command::Unfreeze(arguments) => {
                 freeze::unfreeze(arguments, &connection.session()?, screen).await
             }
-            Command::Lease(command) => Box::pin(lease::run(command, connection)).await,
+            Command::Lease(command) => Box::pin(quorate_lease::run(command, connection)).await,
             Command::Watchdog(command) => {
-                Box::pin(watchdog::run(command, connection, screen)).await
+                Box::pin(quorate_watchdog::run(command, connection, screen)).await
             }
-            Command::Cluster(command) => Box::pin(cluster::run(command, connection, screen)).await,
+            Command::Cluster(command) => {
+                Box::pin(quorate_installer::run(command, connection, screen)).await
+            }
             Command::Service(command) => service::run(command, connection, screen).await,
             Command::Provider(command) => provider::run(command, connection, screen).await,
             Command::Dynamodb(command) => dynamodb::run(command, connection, screen).await,

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use futures::future::join_all;
 use ipnet::IpNet;
 
-use super::failure::{Exit, Failure};
 use quorate_aws::{self as aws, dynamodb::DynamoDb};
 use quorate_base::settings::diagnostic::Diagnostic;
+use quorate_client::failure::{Exit, Failure};
 use quorate_core::{Probe, RegionName, Service};
 use quorate_probe::networks::Networks;
 use quorate_probe::{self as probe, Client, probe_once};

@@ -7,10 +7,11 @@ use clap::Subcommand;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::connect::{Admin, Kind, Session};
-use super::failure::{Exit, Failure};
-use super::lease_holders::{Databases, LOOKUP_TIMEOUT};
-use super::output::{Screen, printable, table};
+use quorate_client::connect::{Admin, Kind, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::lease_holders::{Databases, LOOKUP_TIMEOUT};
+use quorate_client::output::{Screen, printable, table};
+use quorate_client::version::describe_version;
 use quorate_core::{Site, Version, is_host_and_port};
 use quorate_proto::rfc3339;
 use quorate_proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, MemberStatus};
@@ -337,20 +338,6 @@ fn describe(answer: &ListMembersResponse) -> String {
          {outsider}\n\n{}{version}{advice}",
         members(&answer.members)
     )
-}
-
-/// One sentence a line. Nodes of earlier releases say nothing.
-pub(crate) fn describe_version(version: Option<&v1::ClusterVersion>) -> String {
-    let Some(version) = version else {
-        return String::new();
-    };
-    let mut text = printable(&version.summary).replace(". ", ".\n");
-    if let Some(by) = &version.held_by
-        && !version.waits_for.is_empty()
-    {
-        text += &format!(".\nIt is also held off by {}", printable(by));
-    }
-    text + "\n"
 }
 
 fn members(members: &[MemberStatus]) -> String {

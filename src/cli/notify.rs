@@ -2,10 +2,10 @@
 
 use clap::Subcommand;
 
-use super::connect::{Admin, Kind, Session};
-use super::failure::{Exit, Failure};
-use super::output::{Screen, table};
 use super::provider::silent;
+use quorate_client::connect::{Admin, Kind, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, table};
 use quorate_proto::v1;
 
 /// The commands.

@@ -6,18 +6,17 @@ use std::time::{Duration, SystemTime};
 
 use clap::{ArgGroup, Args, Subcommand};
 
-use super::connect::{Admin, Kind, Options, Session};
-use super::failure::{Exit, Failure};
-use super::lease_holders::{Databases, RevocationRisk};
-use super::output::{Screen, printable, table};
-use super::terminal::confirm_if_person;
-use quorate_base::tls::pki::{self, CaStep, CertificateFiles, PkiError, Renewal, Renewed};
+use quorate_base::tls::pki::CA_DAYS;
+use quorate_base::tls::pki::{self, CaStep, CertificateFiles, Renewal, Renewed};
 use quorate_base::tls::{Identity, Role, pem};
+use quorate_client::connect::{Admin, Kind, Options, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::lease_holders::{Databases, RevocationRisk};
+use quorate_client::output::{Screen, printable, table};
+use quorate_client::terminal::confirm_if_person;
 use quorate_core::ClusterId;
 use quorate_proto::{rfc3339, v1};
 
-/// How long a CA is valid, in days.
-pub(super) const CA_DAYS: u32 = 3650;
 /// From this long before its end, a CA that shortens a certificate is worth a warning.
 const CA_NOTICE: Duration = Duration::from_hours(365 * 24);
 /// How many entries of the audit log are searched for a name. One answer has no more.
@@ -501,15 +500,4 @@ pub(super) fn cluster_of(dir: &Path) -> Result<ClusterId, Failure> {
     cluster
         .and_then(|name| name.parse().ok())
         .ok_or_else(|| wrong("not the CA of a Quorate cluster"))
-}
-
-impl From<PkiError> for Failure {
-    fn from(error: PkiError) -> Self {
-        let exit = match error {
-            PkiError::Exists(_) => Exit::Refused,
-            PkiError::Io { .. } | PkiError::Ca { .. } => Exit::Usage,
-            PkiError::OtherCluster { .. } | PkiError::Request(_) => Exit::Invalid,
-        };
-        Self::new(exit, error.to_string())
-    }
 }

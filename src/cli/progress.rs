@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::failure::{Exit, Failure};
-use super::output::Screen;
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::Screen;
 use quorate_core::human_duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -2,13 +2,13 @@
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use tonic::Streaming;
 
-use super::connect::{self, Admin, Kind, Session};
-use super::failure::{Exit, Failure, usage};
-use super::output::{Screen, ms, printable, table};
 use super::provider_test;
-use super::switch::drill::{Step, final_report, findings, hints};
+use super::switch::drill::{findings, hints};
+use quorate_client::connect::{self, Admin, Kind, Session};
+use quorate_client::failure::{Exit, Failure, usage};
+use quorate_client::output::{Screen, ms, printable, table};
+use quorate_client::reports::check_providers;
 use quorate_core::{DomainName, Record, RecordType};
 use quorate_proto::v1::{self, Grant, ProviderFindings, ProviderStatus, SilentNode};
 use quorate_providers::kind::{PolicyOptions, least_privilege, names_with_policy};
@@ -224,7 +224,7 @@ async fn check(
             record.rtype.to_string(),
         );
     }
-    let mut report = ask_nodes(request, session, screen).await?;
+    let mut report = check_providers(request, session, screen).await?;
     if !policy {
         report
             .providers
@@ -241,21 +241,6 @@ async fn check(
         format!("{}{}", providers.join("\n"), silent(&report.silent))
     })?;
     Ok(if stops { Exit::Refused } else { Exit::Done })
-}
-
-/// Has every node check its credentials.
-pub(super) async fn ask_nodes(
-    request: v1::CheckProvidersRequest,
-    session: &Session,
-    screen: &mut Screen<'_>,
-) -> Result<v1::ProvidersReport, Failure> {
-    let messages: Streaming<v1::CheckProvidersResponse> =
-        session.stream(request, Admin::check_providers).await?;
-    final_report(messages, screen, |response| match response.message? {
-        v1::check_providers_response::Message::Progress(text) => Some(Step::Progress(text)),
-        v1::check_providers_response::Message::Report(report) => Some(Step::Report(report)),
-    })
-    .await
 }
 
 fn describe_findings(provider: &ProviderFindings) -> String {

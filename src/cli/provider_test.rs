@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::connect::{Admin, Session};
-use super::failure::{Exit, Failure};
-use super::output::{Screen, printable, table};
 use super::provider::describe_policy;
-use super::switch::drill::{Step, final_report, hints};
-use super::terminal::confirm;
+use super::switch::drill::hints;
+use quorate_client::connect::{Admin, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, printable, table};
+use quorate_client::reports::{Step, final_report};
+use quorate_client::terminal::confirm;
 use quorate_core::{DomainName, millis};
 use quorate_proto::SCRATCH_LABEL;
 use quorate_proto::v1::test_provider_response::Message;

@@ -6,9 +6,9 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::connect::{Admin, Kind, Session, Verdicts};
-use super::failure::{Exit, Failure};
-use super::output::{Screen, ms, printable, table};
+use quorate_client::connect::{Admin, Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, ms, printable, table};
 use quorate_core::{human_duration, millis};
 use quorate_proto::v1::{self, GuardResult, Phase, Rollout, RolloutStatus};
 

@@ -4,10 +4,10 @@ use std::net::IpAddr;
 
 use clap::Subcommand;
 
-use super::connect::{Admin, Kind, Session};
 use super::drain::{self, Target};
-use super::failure::{Exit, Failure};
-use super::output::{Screen, table};
+use quorate_client::connect::{Admin, Kind, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, table};
 use quorate_proto::v1::{self, ServerStatus};
 
 #[derive(Debug, Subcommand)]

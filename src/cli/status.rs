@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::connect::{Kind, Session, Verdicts};
-use super::failure::{Exit, Failure};
-use super::output::{Screen, count_services, ms, printable};
 use super::{earlier_nodes, findings};
+use quorate_client::connect::{Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, count_services, ms, printable};
 use quorate_core::{Severity, abbreviate, join};
 use quorate_proto::v1::{self, GetStatusResponse, ServiceSummary, StatusFinding};
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 use clap::Subcommand;
 use time::OffsetDateTime;
 
-use super::connect::{Kind, Session, Verdicts};
-use super::failure::{Exit, Failure};
-use super::output::{Screen, ms, printable, table};
 use super::switch::steps;
 use super::{earlier_nodes, findings};
+use quorate_client::connect::{Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, ms, printable, table};
 use quorate_core::FindingKind;
 use quorate_proto::MAX_STATE_AGE;
 use quorate_proto::v1::{

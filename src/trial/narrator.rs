@@ -8,9 +8,9 @@ use time::OffsetDateTime;
 use tokio::time::sleep;
 
 use super::subject::Subject;
-use quorate_cli::connect::{Kind, Session, Verdicts};
-use quorate_cli::failure::{Exit, Failure};
-use quorate_cli::terminal::note;
+use quorate_client::connect::{Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::terminal::note;
 use quorate_core::{Region, Service, human_duration};
 use quorate_proto::v1::{self, ExplainResponse, RegionVerdict, Verdict};
 

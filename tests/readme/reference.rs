@@ -193,7 +193,7 @@ fn every_key_of_the_three_files_is_in_the_reference() {
     assert!(
         compare(
             "context-file.md",
-            &keys(|text| quorate::cli::context::parse(text).err())
+            &keys(|text| quorate::client::context::parse(text).err())
         ) > 5
     );
 }

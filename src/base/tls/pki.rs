@@ -22,6 +22,8 @@ pub use self::renewal::{CaStep, Renewal, Renewed, renew, renew_ca};
 use crate::tls::{self, Identity};
 use quorate_core::ClusterId;
 
+/// How long a CA is valid, in days.
+pub const CA_DAYS: u32 = 3650;
 const CA: &str = "ca";
 /// Certificates are valid from this long before their issue, because clocks differ.
 const SKEW: Duration = Duration::hours(1);

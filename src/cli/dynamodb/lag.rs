@@ -1,9 +1,9 @@
 //! `quoratectl dynamodb lag`: the replication lag that the cluster measures.
 
-use crate::connect::{Kind, Session, Verdicts};
-use crate::failure::{Exit, Failure};
-use crate::output::{Screen, ms, table};
 use crate::verdict::age;
+use quorate_client::connect::{Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, ms, table};
 use quorate_proto::v1::{self, ListReplicationResponse, Replication, RuleResult};
 
 pub(super) async fn run(

@@ -8,12 +8,12 @@ mod replicate;
 
 use clap::{Args, Subcommand};
 
-use super::connect;
-use super::failure::{Exit, Failure};
-use super::output::Screen;
 use quorate_aws::dynamodb::DynamoDb;
 use quorate_aws::{Access, AwsError, SET_THE_CLOCK, Settings};
 use quorate_base::url;
+use quorate_client::connect;
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::Screen;
 use quorate_core::Table;
 
 /// The commands.

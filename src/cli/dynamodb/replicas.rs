@@ -7,10 +7,10 @@ use futures::future::join_all;
 use serde::Serialize;
 
 use super::{At, failure};
-use crate::failure::{Exit, Failure};
-use crate::output::{Screen, printable, table};
 use quorate_aws::dynamodb::status::explain_status;
 use quorate_aws::dynamodb::{Description, DynamoDb, Tables};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, printable, table};
 use quorate_core::Table;
 
 /// Which table.

@@ -11,11 +11,11 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::{At, failure};
-use crate::failure::{Exit, Failure};
-use crate::output::{Output, Screen, printable};
 use quorate_aws::AwsError;
 use quorate_aws::dynamodb::status::explain_status;
 use quorate_aws::dynamodb::{Description, DynamoDb, ReplicaLine, Tables};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Output, Screen, printable};
 use quorate_core::{Table, human_duration};
 
 /// How often in a row AWS may fail to answer.

@@ -14,10 +14,10 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
-use super::failure::{Exit, Failure, usage};
-use super::files::read_text;
-use super::output::Screen;
 use quorate_base::url::{self, Url};
+use quorate_client::failure::{Exit, Failure, usage};
+use quorate_client::files::read_text;
+use quorate_client::output::Screen;
 use quorate_core::{
     Check, DomainName, RecordType, RecordValue, Region, RegionName, Service, ServiceName, Target,
     ValuesByType, WatchedDns,

@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use super::{OwnCheck, RULES, RegionSetup, Rule, Setup};
-use crate::failure::{Failure, usage};
+use quorate_client::failure::{Failure, usage};
 use quorate_core::{RecordType, RecordValue};
 use quorate_proto::health_check_path;
 

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::{OwnCheck, RULES, RegionSetup, Rule, Setup};
-use crate::failure::{Failure, usage};
+use quorate_client::failure::{Failure, usage};
 use quorate_core::{DomainName, RecordType, RecordValue, Target};
 use quorate_proto::health_check_path;
 

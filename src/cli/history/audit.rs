@@ -3,10 +3,10 @@
 use clap::Args;
 
 use super::moment;
-use crate::connect::{Admin, Kind, Session};
-use crate::failure::{Exit, Failure};
-use crate::output::{Screen, table};
 use crate::verdict::age;
+use quorate_client::connect::{Admin, Kind, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, table};
 use quorate_proto::rfc3339;
 use quorate_proto::v1::{self, AuditEntry, ListAuditLogResponse};
 

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 
-use crate::connect::{Kind, Session, Verdicts};
-use crate::failure::{Exit, Failure};
-use crate::files;
-use crate::output::{Screen, printable, table};
+use quorate_client::connect::{Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::files;
+use quorate_client::output::{Screen, printable, table};
 use quorate_core::ServiceName;
 use quorate_history::evidence::{self, Fault, Summary};
 use quorate_proto::errors::Violation;

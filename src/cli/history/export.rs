@@ -9,10 +9,10 @@ use clap::Args;
 use serde::Serialize;
 
 use super::Bounds;
-use crate::connect::{Histories, Session};
-use crate::failure::{Exit, Failure, usage};
-use crate::files;
-use crate::output::Screen;
+use quorate_client::connect::{Histories, Session};
+use quorate_client::failure::{Exit, Failure, usage};
+use quorate_client::files;
+use quorate_client::output::Screen;
 use quorate_proto::v1;
 use quorate_stored::recording::{Decoder, Item, Record, Trimmer, encode};
 

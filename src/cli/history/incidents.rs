@@ -3,10 +3,10 @@
 use clap::Args;
 
 use super::{moment, post_mortem};
-use crate::connect::{Histories, Kind, Session};
-use crate::failure::{Exit, Failure};
-use crate::output::{Screen, ms, table};
 use crate::verdict::age;
+use quorate_client::connect::{Histories, Kind, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, ms, table};
 use quorate_proto::v1;
 
 /// Which incidents.

@@ -15,10 +15,10 @@ use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
 use time::{Date, OffsetDateTime, PrimitiveDateTime, Time};
 
-use super::connect;
-use super::failure::{Exit, Failure};
-use super::output::Screen;
 use quorate_base::runtime::unix_time;
+use quorate_client::connect;
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::Screen;
 use quorate_core::millis;
 
 /// The commands.

@@ -9,8 +9,8 @@ use time::macros::format_description;
 
 use super::markdown::{escape, table};
 use super::waves::{self, FIRST_FAILURE, FURTHER_FAILURE, cause};
-use crate::output::ms;
 use crate::switch::steps::status;
+use quorate_client::output::ms;
 use quorate_proto::v1::{
     AuditEntry, AuditOutcome, GetIncidentResponse, Incident, IncidentDecision, IncidentImpact,
     Standstill, Step, SwitchStatus,

@@ -10,13 +10,13 @@ use serde::Deserialize;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{Bounds, export, moment};
-use crate::connect;
-use crate::failure::{Exit, Failure};
-use crate::files::{cannot, read_text};
-use crate::output::{Output, Screen, ms, printable, table};
 use quorate_base::problem;
 use quorate_base::settings::Document;
 use quorate_base::settings::diagnostic::Diagnostic;
+use quorate_client::connect;
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::files::{cannot, read_text};
+use quorate_client::output::{Output, Screen, ms, printable, table};
 use quorate_core::{RegionName, ServiceName};
 use quorate_history::replay::{
     self, CandidateError, CandidatePolicies, Options, Outage, PolicyOutcome, ReplayError, Report,

@@ -4,7 +4,7 @@ use std::io;
 use std::iter::Peekable;
 use std::vec;
 
-use crate::output::Screen;
+use quorate_client::output::Screen;
 
 /// How many files are previewed at a time.
 const BATCH: usize = 8;

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::sources::{self, Earlier};
-use crate::failure::{Exit, Failure};
-use crate::output::{Output, Screen};
 use quorate_base::settings::diagnostic::Diagnostic;
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Output, Screen};
 use quorate_core::printable_lines;
 use quorate_service_file as service_file;
 

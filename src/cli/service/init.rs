@@ -8,12 +8,12 @@ use clap::Args;
 use futures::future::join_all;
 use serde::Serialize;
 
-use crate::failure::{Exit, Failure, usage};
 use crate::local_probes::{LocalProbes, Tried, service_of};
-use crate::lookup::LookupOptions;
-use crate::output::{Output, Screen};
-use crate::{files, terminal};
 use quorate_base::url::{self, Url};
+use quorate_client::failure::{Exit, Failure, usage};
+use quorate_client::lookup::LookupOptions;
+use quorate_client::output::{Output, Screen};
+use quorate_client::{files, terminal};
 use quorate_core::{DomainName, ProviderName, RecordType, RegionName, ServiceName, Target};
 use quorate_proto::errors::Violation;
 use quorate_service_file::starter::{self, Starter, StarterProbe, StarterRegion, Values};

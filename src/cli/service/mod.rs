@@ -15,11 +15,11 @@ use clap::Subcommand;
 
 use self::preview::ask;
 use self::removal::Removal;
-use super::connect::{self, Admin, Kind, Session};
-use super::failure::{Exit, Failure};
 use super::health_checks;
-use super::output::{Screen, table};
 use super::verdict::age;
+use quorate_client::connect::{self, Admin, Kind, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, table};
 use quorate_proto::v1::{self, AppliedService, ListServicesResponse};
 use quorate_service_file::schema::SCHEMA;
 

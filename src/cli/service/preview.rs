@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use crate::consequences;
-use crate::failure::Failure;
-use crate::output::{Screen, printable};
-use crate::terminal::confirm;
+use quorate_client::consequences;
+use quorate_client::failure::Failure;
+use quorate_client::output::{Screen, printable};
+use quorate_client::terminal::confirm;
 use quorate_proto::v1::{ApplyResult, PreviewServiceResponse, ServiceChange};
 use quorate_service_file::difference::SettingChange;
 

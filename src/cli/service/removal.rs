@@ -3,10 +3,10 @@
 use serde::Serialize;
 
 use super::preview::describe_changes;
-use crate::connect::{Admin, Kind, Session};
-use crate::consequences;
-use crate::failure::Failure;
-use crate::output::{Output, Screen, printable};
+use quorate_client::connect::{Admin, Kind, Session};
+use quorate_client::consequences;
+use quorate_client::failure::Failure;
+use quorate_client::output::{Output, Screen, printable};
 use quorate_core::Record;
 use quorate_proto::v1::{self, ServiceChange};
 

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::fences::Fences;
-use crate::failure::{Failure, usage};
-use crate::files::{cannot, read_text};
 use quorate_base::settings::diagnostic::Problems;
+use quorate_client::failure::{Failure, usage};
+use quorate_client::files::{cannot, read_text};
 use quorate_core::{Service, ServiceName};
 use quorate_service_file as service_file;
 

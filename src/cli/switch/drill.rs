@@ -3,9 +3,10 @@
 use clap::Args;
 use tonic::Streaming;
 
-use crate::connect::{Admin, Session};
-use crate::failure::{Exit, Failure};
-use crate::output::{Screen, ms, printable, table};
+use quorate_client::connect::{Admin, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, ms, printable, table};
+use quorate_client::reports::{Step, final_report};
 use quorate_proto::v1::{self, DrillReport, Finding, RuleOutcome};
 
 /// What to rehearse.
@@ -45,38 +46,6 @@ pub async fn run(
     } else {
         Exit::Refused
     })
-}
-
-/// A message of a stream that ends with a report.
-pub enum Step<T> {
-    /// For the person who waits.
-    Progress(String),
-    /// The last message.
-    Report(T),
-}
-
-/// Shows the progress and returns the report.
-pub async fn final_report<M, T>(
-    mut messages: Streaming<M>,
-    screen: &mut Screen<'_>,
-    step: impl Fn(M) -> Option<Step<T>>,
-) -> Result<T, Failure> {
-    while let Some(message) = messages
-        .message()
-        .await
-        .map_err(|status| Failure::from_status(&status))?
-    {
-        match step(message) {
-            Some(Step::Progress(text)) => screen.progress(&text)?,
-            Some(Step::Report(report)) => return Ok(report),
-            None => {}
-        }
-    }
-    Err(Failure::new(
-        Exit::Unexpected,
-        "the node ended the stream before its report",
-    )
-    .hint("ask again, or another node"))
 }
 
 fn describe(report: &DrillReport) -> String {

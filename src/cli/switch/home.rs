@@ -6,10 +6,11 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use crate::connect::{Admin, Kind, Session};
-use crate::failure::{Exit, Failure};
-use crate::output::{Screen, count_services, printable};
-use crate::{consequences, progress, terminal};
+use crate::progress;
+use quorate_client::connect::{Admin, Kind, Session};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, count_services, printable};
+use quorate_client::{consequences, terminal};
 use quorate_proto::v1::{self, HomeStatus, Homecoming};
 
 #[derive(Debug, Args)]

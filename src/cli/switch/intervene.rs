@@ -7,10 +7,10 @@ use std::time::Duration;
 use clap::Args;
 
 use super::{Started, Subject, steps, verdict, wait};
-use crate::connect::{Admin, Kind, Session, Verdicts};
-use crate::failure::{Exit, Failure};
-use crate::output::{Output, Screen, printable};
-use crate::terminal;
+use quorate_client::connect::{Admin, Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Output, Screen, printable};
+use quorate_client::terminal;
 use quorate_proto::v1::{self, StepProgress, Switch};
 
 /// What to approve.

@@ -12,11 +12,11 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::connect::{Admin, Kind, Session, Verdicts};
-use super::failure::{Exit, Failure};
 use super::freeze;
-use super::output::{Screen, ms, printable, table};
 use super::verdict::{active_names, age};
+use quorate_client::connect::{Admin, Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, ms, printable, table};
 use quorate_proto::rfc3339;
 use quorate_proto::v1::{self, Switch, SwitchStatus};
 use quorate_stored::upgrade::names::rules;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::{steps, switches};
-use crate::connect::{Kind, Session, Verdicts};
 use crate::explain::rules;
-use crate::failure::{Exit, Failure};
-use crate::output::{Screen, ms, printable, table};
 use crate::verdict::age;
+use quorate_client::connect::{Kind, Session, Verdicts};
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::{Screen, ms, printable, table};
 use quorate_proto::v1::{
     self, GetEvidenceResponse, LostWrites, NameserverAnswer, RegionEvidence, SelfCheck,
 };

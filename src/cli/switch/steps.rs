@@ -2,7 +2,7 @@
 
 use super::show::lost_writes;
 use crate::explain::rules;
-use crate::output::{ms, printable, table};
+use quorate_client::output::{ms, printable, table};
 use quorate_proto::rfc3339;
 use quorate_proto::v1::{LostWrites, RuleResult, Step, StepPlan, StepProgress, StepStatus, Switch};
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{Started, list, show, steps, verdict};
-use crate::connect::Session;
-use crate::failure::{Exit, Failure};
-use crate::output::Screen;
+use quorate_client::connect::Session;
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::Screen;
 use quorate_core::human_duration;
 use quorate_proto::v1::{Step, StepProgress, StepStatus, SwitchStatus};
 

@@ -6,12 +6,12 @@
 use prost::Message;
 use tonic::{Code, Status};
 
-use super::context;
-use super::failure::Failure;
 use super::history::{self, evidence, replay};
 use super::member::MemberArgument;
 use super::switch::show;
 use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_client::context;
+use quorate_client::failure::Failure;
 use quorate_proto::v1;
 
 pub const TARGETS: &[Target] = &[

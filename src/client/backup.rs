@@ -1,0 +1,38 @@
+//! Fetches the cluster's whole state into a file.
+
+use std::io::Write as _;
+use std::path::Path;
+
+use crate::connect::{Histories, Session};
+use crate::failure::{Exit, Failure};
+use crate::files;
+use quorate_proto::v1;
+use quorate_raft::Backup;
+
+/// Creates the file. Returns its length and what it contains.
+pub async fn save(file: &Path, session: &Session) -> Result<(usize, Backup), Failure> {
+    let mut new = files::create(file)?;
+    let request = v1::BackupRequest {
+        consistency: session.consistency(),
+    };
+    let mut stream = session.stream(request, Histories::backup).await?;
+    let mut bytes = vec![];
+    while let Some(part) = stream
+        .message()
+        .await
+        .map_err(|status| Failure::from_status(&status))?
+    {
+        bytes.extend_from_slice(&part.data);
+    }
+    // A connection that broke leaves only a part.
+    let backup = Backup::decode(&bytes).map_err(|error| {
+        Failure::new(
+            Exit::Unreachable,
+            format!("the backup did not arrive whole: {error}"),
+        )
+    })?;
+    new.write_all(&bytes)
+        .map_err(|error| files::cannot("write", file, error))?;
+    files::finish(new, file)?;
+    Ok((bytes.len(), backup))
+}

@@ -1,0 +1,15 @@
+//! What the programs share that call the cluster from a shell: the connection, failures with their exit codes, and output.
+
+pub mod backup;
+pub mod connect;
+pub mod consequences;
+pub mod context;
+pub mod failure;
+pub mod files;
+pub mod lease_holders;
+pub mod linux;
+pub mod lookup;
+pub mod output;
+pub mod reports;
+pub mod terminal;
+pub mod version;

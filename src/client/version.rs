@@ -1,0 +1,18 @@
+//! The cluster version, for people.
+
+use quorate_core::printable;
+use quorate_proto::v1;
+
+/// One sentence a line. Nodes of earlier releases say nothing.
+pub fn describe_version(version: Option<&v1::ClusterVersion>) -> String {
+    let Some(version) = version else {
+        return String::new();
+    };
+    let mut text = printable(&version.summary).replace(". ", ".\n");
+    if let Some(by) = &version.held_by
+        && !version.waits_for.is_empty()
+    {
+        text += &format!(".\nIt is also held off by {}", printable(by));
+    }
+    text + "\n"
+}

@@ -1,0 +1,340 @@
+//! Reads and writes `cluster.toml`: the machines, their programs, and the sections of the node file.
+
+use std::path::{Path, PathBuf};
+
+use toml::Value;
+
+use super::inventory::Node;
+use super::programs::Source;
+use super::settings::{Key, Settings};
+use super::ssh::check_destination;
+use super::wanted::Wanted;
+use crate::setup::node_file::with_port;
+use quorate_base::problem::{self, Problem};
+use quorate_base::settings::diagnostic::Problems;
+use quorate_base::settings::{Document, Table};
+use quorate_base::url;
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::files::{expand_home, read_text};
+use quorate_core::{ClusterId, Site};
+
+pub(super) const NAME: &str = "cluster.toml";
+/// The tables of the node file.
+const SECTIONS: [&str; 11] = [
+    "node", "tls", "timing", "control", "probes", "provider", "notify", "action", "dynamodb",
+    "history", "log",
+];
+
+pub(super) struct ClusterFile {
+    pub name: ClusterId,
+    pub machines: Vec<Machine>,
+}
+
+pub(super) struct Machine {
+    pub site: Site,
+    pub ssh: String,
+    /// `HOST:PORT`
+    pub address: Option<String>,
+    /// `None`: a member keeps its programs.
+    pub programs: Option<Source>,
+    pub wanted: Wanted,
+}
+
+impl ClusterFile {
+    /// Also reads the files that it names on this machine.
+    pub fn load(path: &Path) -> Result<Self, Failure> {
+        let text = read_text(path).map_err(|failure| {
+            if path.exists() {
+                return failure;
+            }
+            failure.hint("`quoratectl cluster export > cluster.toml` writes the file of a cluster that exists")
+        })?;
+        Self::parse(&text, &std::path::absolute(path)?.with_file_name("")).map_err(|problems| {
+            Failure::of_problems(Exit::Invalid, &problems.in_file(path.display().to_string()))
+        })
+    }
+
+    fn parse(text: &str, directory: &Path) -> Result<Self, Problems> {
+        let document = Document::parse(text, Some("provider"))?;
+        let all = Settings::parse(text)?;
+        let (name, mut machines) = document.read(|file| {
+            let name = file.need("name").and_then(|value| value.parse());
+            let programs = common_keys(file, directory);
+            let machines = file.need("machine").and_then(|value| {
+                value.table(|table| machines(table, programs.as_ref(), directory))
+            });
+            (name, machines.unwrap_or_default())
+        });
+
+        let is_section = |key: &Key| SECTIONS.iter().any(|section| key.is_in(&[section]));
+        let mut problems: Vec<Problem> = vec![];
+        for (written, machine) in &mut machines {
+            let table = ["machine", written.as_str()];
+            let own = all.within(&table).filter(is_section);
+            let shared = all.filter(is_section);
+            let found;
+            (machine.wanted, found) = Wanted::read(shared.clone().with(&own), directory);
+            for mut problem in found {
+                if closeness(&own, &problem.path) > closeness(&shared, &problem.path)
+                    || own.0.keys().any(|key| problem.path.is_within(&key.path()))
+                {
+                    problem.path.0.splice(..0, Key::new(&table).path().0);
+                }
+                if !problems
+                    .iter()
+                    .any(|it| it.path == problem.path && it.message == problem.message)
+                {
+                    problems.push(problem);
+                }
+            }
+        }
+        document.validated::<()>(Err(problems));
+        let machines = machines.into_iter().map(|(_, machine)| machine).collect();
+        document.finish(name.map(|name| Self { name, machines }))
+    }
+}
+
+/// How many segments of a path the settings have.
+fn closeness(settings: &Settings, path: &problem::Path) -> usize {
+    let shared = |key: &Key| {
+        key.path()
+            .0
+            .iter()
+            .zip(&path.0)
+            .take_while(|(one, other)| one == other)
+            .count()
+    };
+    settings.0.keys().map(shared).max().unwrap_or(0)
+}
+
+/// The keys that both the top table and a machine may have.
+fn common_keys(table: &Table<'_, '_>, directory: &Path) -> Option<Source> {
+    for section in SECTIONS {
+        table.get(section);
+    }
+    let release = table
+        .get("version")
+        .and_then(|value| value.read(Source::release));
+    let Some(programs) = table.get("programs") else {
+        return release;
+    };
+    programs.read(|text| {
+        if release.is_some() {
+            return Err("give either `version` or `programs`".to_owned());
+        }
+        let path = directory.join(expand_home(Path::new(text)));
+        match path.metadata() {
+            Ok(found) if found.is_dir() => Ok(Source::Directory(path)),
+            Ok(_) => Ok(Source::Package(path)),
+            Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+        }
+    })
+}
+
+/// Each machine with its site as it is written.
+fn machines(
+    table: &Table<'_, '_>,
+    programs: Option<&Source>,
+    directory: &Path,
+) -> Vec<(String, Machine)> {
+    let entries = table.entries();
+    if !(3..=9).contains(&entries.len()) {
+        let hint = "three survive the loss of one, five the loss of two";
+        table.refuse(
+            format!(
+                "a cluster has 3 to 9 machines, and this file has {}",
+                entries.len()
+            ),
+            Some(hint),
+        );
+    }
+    let mut machines: Vec<(String, Machine)> = vec![];
+    for (written, value) in entries {
+        let site = written
+            .parse::<Site>()
+            .map_err(|error| value.refuse(error.to_string(), None));
+        let read = |table: &Table<'_, '_>| {
+            let ssh = table.need("ssh").and_then(|value| {
+                value.read(|text| check_destination(text).map(|()| text.to_owned()))
+            });
+            let address = table.get("address").and_then(|value| {
+                value.read(|text| url::target(&with_port(text), None).map(|_| with_port(text)))
+            });
+            let programs = common_keys(table, directory).or_else(|| programs.cloned());
+            Some(Machine {
+                site: site.ok()?,
+                ssh: ssh?,
+                address,
+                programs,
+                wanted: Wanted::default(),
+            })
+        };
+        let Some(machine) = value.table(read).flatten() else {
+            continue;
+        };
+        if let Some((other, _)) = machines
+            .iter()
+            .find(|(_, it)| it.ssh == machine.ssh || it.site == machine.site)
+        {
+            value.refuse(
+                format!("{other} is the same machine or site: each node needs its own"),
+                None,
+            );
+        }
+        machines.push((written, machine));
+    }
+    machines
+}
+
+/// The file for nodes with these settings. What all of them have alike is written once.
+pub(super) fn text(name: &str, programs: Option<&Path>, nodes: &[(&Node, Settings)]) -> String {
+    let shared = nodes.first().map(|(_, first)| {
+        first.filter(|key| {
+            !key.is_identity()
+                && nodes
+                    .iter()
+                    .all(|(_, it)| it.0.get(key) == first.0.get(key))
+        })
+    });
+    let shared = shared.unwrap_or_default();
+    let programs = match programs {
+        Some(path) => format!("programs = {}", Value::from(path.display().to_string())),
+        None => format!("# version = \"{}\"", env!("CARGO_PKG_VERSION")),
+    };
+    let mut text = format!(
+        "# Edit this file, then run `quoratectl cluster apply`. cluster-file.md in Quorate's manual explains it.\n\
+         # A relative path names a file on your machine, which is copied. An absolute path names one on the nodes.\n\n\
+         name = {}\n{programs}\n",
+        Value::from(name)
+    );
+    for (node, settings) in nodes {
+        let mut own = settings.filter(|key| !key.is_identity() && !shared.0.contains_key(key));
+        own.0.insert(Key::new(&["ssh"]), node.ssh.as_str().into());
+        if node.ssh.rsplit('@').next().map(with_port).as_ref() != Some(&node.address) {
+            own.0
+                .insert(Key::new(&["address"]), node.address.as_str().into());
+        }
+        text += &format!("\n{}", own.text(&["machine", node.site.as_str()]));
+    }
+    format!("{text}\n{}", shared.text(&[]))
+}
+
+/// How a cluster file in the current directory names a file of this machine. `None` for a pipe.
+pub(super) fn local_path(given: &Path) -> Option<PathBuf> {
+    if !expand_home(given).is_file()
+        || given.starts_with("/dev/fd")
+        || given.starts_with("/dev/stdin")
+    {
+        return None;
+    }
+    if given.is_relative() {
+        return Some(given.to_owned());
+    }
+    let here = std::env::current_dir().ok()?;
+    here.ancestors().enumerate().find_map(|(up, common)| {
+        Some(Path::new(&"../".repeat(up)).join(given.strip_prefix(common).ok()?))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MACHINES: &str =
+        "name = 'prod'\n[machine.a]\nssh = 'a'\n[machine.b]\nssh = 'b'\n[machine.c]\nssh = 'c'\n";
+
+    fn parse(text: &str) -> Result<ClusterFile, Problems> {
+        quorate_base::tls::install_cryptography();
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("token.txt"), "hunter2\n").unwrap();
+        ClusterFile::parse(text, directory.path())
+    }
+
+    #[test]
+    fn each_mistake_is_named_once_with_its_line_and_without_a_secret() {
+        for (more, line, words) in [
+            ("[log]\nlevel = 'loud'", 9, "the levels are"),
+            (
+                "[log]\nlevel = 'info'\n[machine.b.log]\nlevel = 'loud'",
+                11,
+                "the levels are",
+            ),
+            ("[notfy.chat]\ntype = 'slack'", 8, "notify"),
+            ("[node]\nid = 4", 9, "each machine keeps"),
+            ("[machine.d]\nssh = 'root@d:2222'", 9, "ssh://root@d:2222"),
+            ("[machine.d]\nssh = 'a'", 8, "the same machine"),
+            ("version = '../1'", 8, "such as"),
+            (
+                "[provider.x]\ntype = 'hetzner'\ntoken = 'hunter2'",
+                10,
+                "does not belong",
+            ),
+            (
+                "[provider.x]\ntype = 'hetzner'\ntoken_file = 'hunter2'",
+                10,
+                "cannot read",
+            ),
+            (
+                "[provider.x]\ntype = 'hetzner'\ntoken_file = '/x'\ncolour = 1",
+                11,
+                "colour",
+            ),
+            (
+                "[notify.chat]\ntype = 'slack'\nurl_file = 'token.txt'",
+                8,
+                "`url`",
+            ),
+        ] {
+            let problems = parse(&format!("{MACHINES}{more}")).err().expect(more);
+            let found: Vec<_> = problems
+                .iter()
+                .map(|it| (it.line, it.description()))
+                .collect();
+            assert!(
+                matches!(&found[..], [(at, text)] if *at == line && text.contains(words) && !text.contains("hunter2")),
+                "{more}: {found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_copied_file_never_replaces_one_that_another_key_names() {
+        let main =
+            format!("{MACHINES}[provider.main]\ntype = 'hetzner'\ntoken_file = 'token.txt'\n");
+        let name = |text: &str| {
+            parse(text).unwrap().machines[0].wanted.files[0]
+                .name
+                .clone()
+        };
+        assert_eq!(name(&main), "token");
+        let other = "[provider.other]\ntype = 'hetzner'\ntoken_file = '/etc/quorate/token'";
+        assert_eq!(name(&format!("{main}{other}")), "provider.main.token");
+    }
+
+    #[test]
+    fn an_exported_file_gives_each_node_its_settings_again() {
+        let example = Settings::parse(include_str!("../../deploy/node.toml.example")).unwrap();
+        let edit = "log.level = 'debug'\ncontrol = [{ tcp = '9.9.9.9:53' }]\nnotify.chat = { type = 'slack', url_env = 'URL' }";
+        let edited = example.clone().with(&Settings::parse(edit).unwrap());
+        let nodes = ["a", "b", "c"].map(|site| Node {
+            id: 1,
+            site: site.parse().unwrap(),
+            ssh: site.to_owned(),
+            address: format!("{site}:7000"),
+            may_have_voted: true,
+        });
+        let nodes: Vec<_> = nodes
+            .iter()
+            .zip([example.clone(), edited, example])
+            .collect();
+        let text = text("prod", None, &nodes);
+        assert_eq!(text.matches("rfc2136").count(), 1);
+        for (machine, (node, settings)) in parse(&text).unwrap().machines.iter().zip(&nodes) {
+            assert_eq!(machine.address.as_ref(), Some(&node.address));
+            assert_eq!(
+                machine.wanted.settings,
+                settings.filter(|key| !key.is_identity())
+            );
+        }
+    }
+}

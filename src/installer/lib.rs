@@ -1,0 +1,141 @@
+//! `quoratectl cluster`: sets up, changes and removes nodes over the user's own `ssh`. [`setup`] does that for one node, on its machine.
+//!
+//! Each command looks at the machines first, shows what it would do, and then does only what is missing. So any of them can be
+//! repeated after a failure. Two rules hold throughout:
+//!
+//! * An id that may have voted never gets a new store ([`inventory::Node::may_have_voted`]).
+//! * A working member is restarted only while all others work ([`members::Members::require_others`]).
+
+mod apply;
+mod create;
+mod destroy;
+mod export;
+mod file;
+mod host;
+mod inventory;
+mod machines;
+mod members;
+mod plan;
+mod ports;
+mod programs;
+pub mod reach;
+mod release;
+mod replace;
+mod rolling;
+mod settings;
+pub mod setup;
+mod ssh;
+mod sums;
+mod turns;
+mod upgrade;
+mod version;
+mod wanted;
+mod warnings;
+
+use std::collections::BTreeSet;
+use std::str::FromStr;
+
+use clap::Subcommand;
+
+use quorate_client::connect::Options;
+use quorate_client::failure::{Exit, Failure, usage};
+use quorate_client::output::{Output, Screen};
+use quorate_client::terminal::confirm;
+use quorate_core::{Site, printable_lines};
+
+/// The commands.
+#[derive(Debug, Subcommand)]
+#[command(after_help = "Examples:\n  quoratectl cluster apply cluster.toml")]
+pub enum Command {
+    /// Sets up a cluster on three or five machines. Repeat it after a failure
+    Create(create::Arguments),
+    /// Makes the machines match cluster.toml: settings, secrets, members and programs
+    Apply(apply::Arguments),
+    /// Prints the cluster.toml of a cluster that exists
+    Export(export::Arguments),
+    /// Gives each node this machine's programs, one after the other
+    Upgrade(upgrade::Arguments),
+    /// Whether an upgrade can still go back; takes the new rules, or holds them off
+    Version(version::Arguments),
+    /// Puts a new node in the place of a lost one
+    Replace(replace::Arguments),
+    /// Removes the cluster from its machines. DNS stays as it is
+    Destroy(destroy::Arguments),
+}
+
+pub async fn run(
+    command: Command,
+    connection: Options,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    match command {
+        Command::Create(arguments) => create::run(arguments, &connection, screen).await,
+        Command::Apply(arguments) => apply::run(arguments, &connection, screen).await,
+        Command::Export(arguments) => export::run(arguments, &connection, screen).await,
+        Command::Destroy(arguments) => destroy::run(arguments, &connection, screen).await,
+        Command::Upgrade(arguments) => upgrade::run(arguments, &connection, screen).await,
+        Command::Version(arguments) => version::run(arguments, &connection, screen).await,
+        Command::Replace(arguments) => replace::run(arguments, &connection, screen).await,
+    }
+}
+
+/// `SITE=TEXT`, where the text is a destination of ssh or an address.
+#[derive(Debug, Clone)]
+struct AtSite {
+    site: Site,
+    text: String,
+}
+
+impl FromStr for AtSite {
+    type Err = String;
+
+    fn from_str(word: &str) -> Result<Self, String> {
+        let (site, text) = word
+            .split_once('=')
+            .ok_or("write the site first, as in paris=root@203.0.113.11")?;
+        // ssh would take it for an option.
+        if text.is_empty()
+            || text.starts_with('-')
+            || text.contains(|c: char| !c.is_ascii_graphic())
+        {
+            return Err("this is no machine: write for example paris=root@203.0.113.11".to_owned());
+        }
+        Ok(Self {
+            site: site.parse().map_err(|error| format!("{error}"))?,
+            text: text.to_owned(),
+        })
+    }
+}
+
+/// Refuses a list that has something twice.
+fn require_distinct<T: Ord + std::fmt::Display>(
+    what: &str,
+    all: impl IntoIterator<Item = T>,
+) -> Result<(), Failure> {
+    let mut seen = BTreeSet::new();
+    for item in all {
+        if let Some(twice) = seen.replace(item) {
+            return Err(usage(format!(
+                "the {what} {twice} is given twice: each node needs its own"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Shows a plan, and fails unless it is confirmed.
+fn agree_on(plan: &str, yes: bool, screen: &mut Screen<'_>) -> Result<(), Failure> {
+    if screen.format == Output::Table {
+        writeln!(screen.err, "\n{}", printable_lines(plan))?;
+    }
+    if yes {
+        return Ok(());
+    }
+    confirm(screen, "Go on?", "the plan needs a confirmation")
+}
+
+/// A step that did not work. What was done before stays done.
+fn stopped(message: impl Into<String>) -> Failure {
+    Failure::new(Exit::Unexpected, message)
+        .hint("correct that, and run the same command again: it goes on where it stopped")
+}

@@ -1,0 +1,316 @@
+//! Carries out the plan of `cluster apply`, one node at a time. Programs and files wait in each machine's stages already.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use super::file::Machine;
+use super::host::Host;
+use super::inventory::{Inventory, Node};
+use super::members::{Members, Membership};
+use super::plan::{Change, Effect};
+use super::ports;
+use super::programs::Programs;
+use quorate_base::runtime::unix_time;
+use quorate_client::backup;
+use quorate_client::failure::{Exit, Failure};
+use quorate_client::output::Screen;
+use quorate_client::reports::check_providers;
+use quorate_proto::v1;
+
+/// A machine of the cluster file.
+pub(super) struct Turn {
+    pub node: Node,
+    pub host: Host,
+    pub machine: Machine,
+    /// Those that it lacks.
+    pub programs: Option<Programs>,
+    pub change: Change,
+    pub is_working: bool,
+    pub is_voter: bool,
+}
+
+impl Turn {
+    pub fn is_down(&self) -> bool {
+        self.node.may_have_voted && !self.is_working
+    }
+
+    pub fn is_upgrade(&self) -> bool {
+        self.node.may_have_voted && self.programs.is_some()
+    }
+}
+
+/// A node that the cluster file no longer has.
+pub(super) struct Leaver {
+    pub node: Node,
+    pub host: Option<Host>,
+    pub is_working: bool,
+}
+
+pub(super) struct Rolling {
+    pub members: Members,
+    pub inventory: Inventory,
+    pub context_file: Option<PathBuf>,
+}
+
+/// Why a site cannot write to a provider, by site and provider.
+type Refusals = BTreeMap<(String, String), String>;
+
+impl Rolling {
+    /// In the order that [`super::plan::risk`] relies on.
+    pub async fn run(
+        &mut self,
+        turns: &[Turn],
+        leavers: &[Leaver],
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
+        self.remember(turns)?;
+        if turns.iter().any(Turn::is_upgrade) {
+            let file = self
+                .inventory
+                .directory
+                .join(format!("before-upgrade-{}.backup", unix_time().as_secs()));
+            screen.progress(&format!("saving {}", file.display()))?;
+            backup::save(&file, &self.members.session()?).await?;
+        }
+        let mut before = Refusals::new();
+        if turns.iter().any(|turn| turn.change.touches_provider)
+            && turns.iter().any(|turn| turn.is_working)
+        {
+            before = self.refusals(screen).await?;
+        }
+        let changed = turns
+            .iter()
+            .filter(|turn| matches!(turn.change.effect, Effect::Reload | Effect::Restart));
+        // Stopped nodes come first, because those that run may only lack a majority.
+        let (mut down, working): (Vec<_>, Vec<_>) = changed.partition(|turn| turn.is_down());
+        down.sort_by_key(|turn| turn.host.found.is_running);
+        for turn in down {
+            self.change(turn, &before, screen).await?;
+        }
+        self.add(turns, screen).await?;
+        for leaver in leavers {
+            self.remove(leaver, screen).await?;
+        }
+        for turn in working {
+            self.change(turn, &before, screen).await?;
+        }
+        Ok(())
+    }
+
+    /// Notes how ssh reaches each member, for the other commands.
+    pub fn remember(&mut self, turns: &[Turn]) -> Result<(), Failure> {
+        let members = turns.iter().filter(|turn| turn.node.may_have_voted);
+        self.record(members.map(|turn| turn.node.clone()).collect(), None)
+    }
+
+    fn record(&mut self, present: Vec<Node>, gone: Option<&Node>) -> Result<(), Failure> {
+        let (nodes, addresses) = (&mut self.inventory.nodes, &mut self.members.0.nodes);
+        let known = addresses.clone();
+        nodes.retain(|node| present.iter().chain(gone).all(|it| it.id != node.id));
+        nodes.extend(present);
+        nodes.sort_by_key(|node| node.id);
+        addresses.retain(|address| gone.is_none_or(|node| node.address != *address));
+        for node in nodes {
+            if !addresses.contains(&node.address) {
+                addresses.push(node.address.clone());
+            }
+        }
+        if *addresses != known
+            && let Some(file) = &self.context_file
+            && self.inventory.is_named_in(file)
+        {
+            self.inventory.write_context(file)?;
+        }
+        if self.inventory.is_kept() {
+            self.inventory.save()?;
+        }
+        Ok(())
+    }
+
+    async fn change(
+        &self,
+        turn: &Turn,
+        before: &Refusals,
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
+        let (host, member) = (&turn.host, turn.node.member());
+        let restarts = turn.change.effect == Effect::Restart;
+        host.require_unchanged().await?;
+        if restarts {
+            self.members.require_others(&member).await?;
+        }
+        let step = if restarts { "restart" } else { "reload" };
+        host.step(&["place_files", "applied"]).await?;
+        let Err(mut failure) = self.activate(turn, step, before, screen).await else {
+            return host.step(&["keep_files"]).await;
+        };
+
+        screen.progress(&format!("{}: restoring the earlier settings", member.site))?;
+        let restored = async {
+            host.step(&["restore_files"]).await?;
+            if restarts {
+                self.members.require_others(&member).await?;
+            }
+            host.step(&[step]).await?;
+            host.step(&["keep_files"]).await?;
+            if turn.is_down() {
+                return Ok(());
+            }
+            self.members.wait_for(&member, host, screen).await
+        };
+        failure.message += &match restored.await {
+            Ok(()) => format!(". {} has its earlier settings again", member.site),
+            Err(second) => format!(
+                ". Going back to the earlier settings failed too: {}",
+                second.message
+            ),
+        };
+        Err(failure)
+    }
+
+    /// Makes the node use its new files, and checks that it works with them.
+    async fn activate(
+        &self,
+        turn: &Turn,
+        step: &str,
+        before: &Refusals,
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
+        let (host, member) = (&turn.host, turn.node.member());
+        if turn.programs.is_some() {
+            host.install_programs(screen).await?;
+            host.step(&["start"]).await?;
+        } else {
+            screen.progress(&format!("{}: {step}ing node {}", member.site, member.id))?;
+            host.step(&[step]).await?;
+        }
+        if turn.is_down() && turn.change.effect == Effect::Reload {
+            return Ok(());
+        }
+        self.members.wait_for(&member, host, screen).await?;
+        if !turn.change.touches_provider {
+            return Ok(());
+        }
+        for (place, why) in self.refusals(screen).await? {
+            let (site, provider) = &place;
+            if *site != member.site || !turn.machine.wanted.settings.has(&["provider", provider]) {
+                continue;
+            }
+            let text = format!(
+                "with the new settings, {site} cannot write to the provider {provider}: {why}"
+            );
+            // After an interrupted run, the first check has seen the new settings already.
+            if !before.contains_key(&place) || host.found.is_unconfirmed {
+                return Err(Failure::new(Exit::Refused, text).hint(
+                    "correct the credentials or their permissions, and run the command again",
+                ));
+            }
+            screen.warn(format!("{text}. It could not before either"));
+        }
+        Ok(())
+    }
+
+    async fn refusals(&self, screen: &mut Screen<'_>) -> Result<Refusals, Failure> {
+        let report = check_providers(
+            v1::CheckProvidersRequest::default(),
+            &self.members.session()?,
+            screen,
+        )
+        .await;
+        let report = report.unwrap_or_else(|failure| {
+            screen.warn(format!(
+                "the providers were not checked: {}",
+                failure.message
+            ));
+            v1::ProvidersReport::default()
+        });
+        for silent in &report.silent {
+            screen.warn(format!(
+                "{} has not checked the providers: {}",
+                silent.site, silent.why
+            ));
+        }
+        let mut refusals = Refusals::new();
+        for provider in &report.providers {
+            for finding in provider.findings.iter().filter(|it| it.stops) {
+                refusals
+                    .entry((finding.site().to_owned(), provider.provider.clone()))
+                    .or_insert_with(|| finding.detail.clone());
+            }
+        }
+        Ok(refusals)
+    }
+
+    /// Starts all new nodes and checks their ports. Only then does each get its vote.
+    async fn add(&mut self, turns: &[Turn], screen: &mut Screen<'_>) -> Result<(), Failure> {
+        let new: Vec<_> = turns
+            .iter()
+            .filter(|turn| turn.change.effect == Effect::Add)
+            .collect();
+        for Turn {
+            node,
+            host,
+            programs,
+            ..
+        } in &new
+        {
+            if let Some(earlier) = &host.found.node {
+                host.step(&["set_aside", &earlier.id.to_string()]).await?;
+            }
+            if programs.is_some() {
+                host.install_programs(screen).await?;
+            }
+            screen.progress(&format!("{}: starting node {}", node.site, node.id))?;
+            host.send_files(&self.inventory.certificates(node.id)?)
+                .await?;
+            host.step(&["install_files", "applied"]).await?;
+            host.step(&["create_store"]).await?;
+            host.step(&["start"]).await?;
+        }
+        if !new.is_empty() {
+            let running = turns
+                .iter()
+                .filter(|turn| turn.is_working || turn.change.effect > Effect::Reload);
+            let machines: Vec<_> = running.map(|turn| (&turn.node, &turn.host)).collect();
+            ports::check(&machines, screen).await.map_err(|failure| failure.hint("open these TCP ports in the firewalls, or give the machine an `address`; then run the command again"))?;
+        }
+        for Turn { node, host, .. } in turns.iter().filter(|turn| !turn.is_voter) {
+            let member = node.member();
+            self.members.make(&member, Membership::Learner).await?;
+            self.record(
+                vec![Node {
+                    may_have_voted: true,
+                    ..node.clone()
+                }],
+                None,
+            )?;
+            self.members.wait_for(&member, host, screen).await?;
+            self.members.make(&member, Membership::Voter).await?;
+            self.members.let_all_know(node.id).await?;
+        }
+        Ok(())
+    }
+
+    async fn remove(&mut self, leaver: &Leaver, screen: &mut Screen<'_>) -> Result<(), Failure> {
+        let Leaver { node, host, .. } = leaver;
+        screen.progress(&format!("{}: removing node {}", node.site, node.id))?;
+        self.members
+            .0
+            .nodes
+            .sort_by_key(|address| *address == node.address);
+        self.members
+            .require_majority_without(&node.member())
+            .await?;
+        self.members
+            .make(&node.member(), Membership::Removed)
+            .await?;
+        // Its store stays until the others have shown that they work without it.
+        self.members
+            .require_majority_without(&node.member())
+            .await?;
+        if let Some(host) = host {
+            host.erase(node.id, screen).await?;
+        }
+        self.record(vec![], Some(node))
+    }
+}

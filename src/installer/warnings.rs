@@ -1,0 +1,79 @@
+//! What the plan of `cluster apply` can take from services, jobs and databases.
+
+use super::members::Members;
+use super::plan::{self, Effect};
+use super::rolling::{Leaver, Turn};
+use quorate_client::failure::Failure;
+use quorate_client::lease_holders::Databases;
+use quorate_client::output::Screen;
+use quorate_proto::v1::ListMembersResponse;
+
+pub(super) async fn warn(
+    turns: &[Turn],
+    leavers: &[Leaver],
+    cluster: &ListMembersResponse,
+    members: &Members,
+    screen: &mut Screen<'_>,
+) -> Result<(), Failure> {
+    let mut warnings = vec![];
+    for applied in members.services().await? {
+        let Ok(service) = quorate_service_file::parse_stored(&applied.toml) else {
+            warnings.push(format!(
+                "this quoratectl cannot tell which providers and actions service {} uses",
+                applied.name
+            ));
+            continue;
+        };
+        for turn in turns {
+            warnings.extend(plan::losses(
+                &service,
+                &turn.host.found.settings,
+                &turn.machine.wanted.settings,
+            ));
+        }
+    }
+    let databases = Databases::ask(&members.session()?).await;
+    let has = |effect| turns.iter().any(|turn| turn.change.effect == effect);
+    if has(Effect::Restart) {
+        warnings.extend(databases.warning_of_restarts(&cluster.members));
+    }
+    if has(Effect::Add) && !matches!(&databases, Databases::Known(all) if all.is_empty()) {
+        warnings.push(
+            "add each new node to the watchdogs' lists of nodes, and to their --exempt".to_owned(),
+        );
+    }
+    let own = env!("CARGO_PKG_VERSION");
+    if turns
+        .iter()
+        .any(|turn| !turn.node.may_have_voted && turn.machine.programs.is_none())
+        && turns
+            .iter()
+            .any(|turn| turn.node.may_have_voted && turn.host.found.version.as_deref() != Some(own))
+    {
+        warnings.push(format!(
+            "new nodes get Quorate {own}, and not every member runs that: set `version` in the file"
+        ));
+    }
+    for Leaver { node, .. } in leavers {
+        let jobs = format!(
+            "jobs that ask only {} for their lease stop: give them the other nodes",
+            node.address
+        );
+        warnings.push(
+            databases
+                .warning_of_lost_address(&node.address)
+                .unwrap_or(jobs),
+        );
+    }
+    if turns.len().is_multiple_of(2) && (has(Effect::Add) || !leavers.is_empty()) {
+        warnings.push(format!(
+            "{} nodes survive no more losses than {}",
+            turns.len(),
+            turns.len() - 1
+        ));
+    }
+    for warning in warnings {
+        screen.warn(warning);
+    }
+    Ok(())
+}
