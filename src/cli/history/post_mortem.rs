@@ -8,7 +8,7 @@ use time::OffsetDateTime;
 use time::macros::format_description;
 
 use super::markdown::{escape, table};
-use super::waves::{self, FIRST_FAILURE, FURTHER_FAILURE, cause};
+use super::waves::{self, Event, EventKind, cause};
 use crate::switch::steps::status;
 use quorate_client::output::ms;
 use quorate_proto::v1::{
@@ -154,36 +154,39 @@ fn overview(incident: &Incident) -> String {
     lines.concat()
 }
 
-/// What happened to a service, in the order of cause and effect. What has not happened has no time.
-fn events(impact: &IncidentImpact) -> Vec<(Option<Timestamp>, String)> {
+/// What happened to a service, in the order of cause and effect.
+fn events(impact: &IncidentImpact) -> Vec<Event> {
     let mut events = waves::events(impact);
     for decision in &impact.decisions {
         let regions = placement(decision);
-        events.push((
+        events.push(Event::other(
             decision.decided_at,
             format!("decision: {}", describe(decision)),
         ));
         // A decision that finishes the steps of an earlier one has their events too.
         for event in step_events(decision) {
-            if event.0.is_some() && !events.contains(&event) {
+            if event.at.is_some() && !events.contains(&event) {
                 events.push(event);
             }
         }
-        events.push((decision.written_at, format!("the providers hold {regions}")));
+        events.push(Event::other(
+            decision.written_at,
+            format!("the providers hold {regions}"),
+        ));
         for change in &decision.nameservers {
-            events.push((
+            events.push(Event::other(
                 change.changed_at,
                 format!("nameserver {} answers {regions}", change.server),
             ));
         }
     }
-    events.push((impact.ended_at, waves::last_end(impact)));
+    events.push(waves::last_end(impact));
     events
 }
 
-fn step_events(decision: &IncidentDecision) -> Vec<(Option<Timestamp>, String)> {
+fn step_events(decision: &IncidentDecision) -> Vec<Event> {
     let end = |step: &Step| {
-        (
+        Event::other(
             step.ended_at,
             format!("step {}: {}", step.name, step.status()),
         )
@@ -195,7 +198,7 @@ fn step_events(decision: &IncidentDecision) -> Vec<(Option<Timestamp>, String)> 
             .partition_point(|step| step.phase == "prepare");
         events.insert(
             prepared,
-            (approval.at, format!("approved by {}", approval.by)),
+            Event::other(approval.at, format!("approved by {}", approval.by)),
         );
     }
     events
@@ -231,6 +234,7 @@ fn steps(impacts: &[IncidentImpact]) -> String {
 
 fn timeline(impacts: &[IncidentImpact], standstills: &[Standstill]) -> String {
     struct Line<'i> {
+        kind: EventKind,
         what: String,
         first: String,
         last: String,
@@ -240,8 +244,8 @@ fn timeline(impacts: &[IncidentImpact], standstills: &[Standstill]) -> String {
     let mut all = vec![];
     for impact in impacts {
         let placed = events(impact).into_iter().enumerate();
-        all.extend(placed.filter_map(|(place, (at, what))| {
-            Some((utc(Some(&at?)), place, what, impact.service.as_str()))
+        all.extend(placed.filter_map(|(place, Event { at, kind, text })| {
+            Some((utc(Some(&at?)), place, text, impact.service.as_str(), kind))
         }));
     }
     for standstill in standstills {
@@ -253,7 +257,9 @@ fn timeline(impacts: &[IncidentImpact], standstills: &[Standstill]) -> String {
             (standstill.began_at, "Quorate loses its quorum".to_owned()),
             (standstill.ended_at, back),
         ];
-        all.extend(ends.map(|(at, what)| (utc(at.as_ref()), 0, what, "the cluster")));
+        all.extend(
+            ends.map(|(at, what)| (utc(at.as_ref()), 0, what, "the cluster", EventKind::Other)),
+        );
     }
     all.sort();
 
@@ -261,9 +267,9 @@ fn timeline(impacts: &[IncidentImpact], standstills: &[Standstill]) -> String {
     let mut wave_begins = 0;
     let mut failed = BTreeSet::new();
     let mut recovered = BTreeSet::new();
-    for (at, _, what, service) in all {
+    for (at, _, what, service, kind) in all {
         // A failure after most services have recovered begins a new wave. No line has events of two waves.
-        if what.starts_with(FIRST_FAILURE) || what.starts_with(FURTHER_FAILURE) {
+        if matches!(kind, EventKind::FirstFailure | EventKind::Relapse) {
             if recovered.len() * 2 >= failed.len() {
                 wave_begins = lines.len();
                 failed.clear();
@@ -271,14 +277,13 @@ fn timeline(impacts: &[IncidentImpact], standstills: &[Standstill]) -> String {
             }
             failed.insert(service);
             recovered.remove(service);
-        } else if waves::is_end(&what) && failed.contains(service) {
+        } else if kind == EventKind::Recovery && failed.contains(service) {
             recovered.insert(service);
         }
 
         // A second failover to the same region has its own line. So has all that follows the service's relapse.
-        let is_own_failure = |line: &Line<'_>| {
-            line.what.starts_with(FURTHER_FAILURE) && line.services.contains(&service)
-        };
+        let is_own_failure =
+            |line: &Line<'_>| line.kind == EventKind::Relapse && line.services.contains(&service);
         let from = lines
             .iter()
             .rposition(is_own_failure)
@@ -290,6 +295,7 @@ fn timeline(impacts: &[IncidentImpact], standstills: &[Standstill]) -> String {
                 line.services.push(service);
             }
             _ => lines.push(Line {
+                kind,
                 what,
                 first: at.clone(),
                 last: at,

@@ -6,12 +6,36 @@ use prost_types::Timestamp;
 
 use quorate_proto::v1::{Casualty, IncidentImpact};
 
-pub(super) const FIRST_FAILURE: &str = "first failed probe";
-pub(super) const FURTHER_FAILURE: &str = "a probe fails again";
-const RECOVERY: &str = "up again";
-const WORKAROUND: &str = "what is still dead has left DNS and the caches";
+/// One line of a service's timeline.
+#[derive(PartialEq)]
+pub(super) struct Event {
+    /// `None` for what has not happened.
+    pub at: Option<Timestamp>,
+    pub kind: EventKind,
+    pub text: String,
+}
 
-type Event = (Option<Timestamp>, String);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum EventKind {
+    FirstFailure,
+    /// A later wave begins.
+    Relapse,
+    /// A wave ends.
+    Recovery,
+    Other,
+}
+
+impl Event {
+    fn new(kind: EventKind, at: Option<Timestamp>, text: impl Into<String>) -> Self {
+        let text = text.into();
+        Self { at, kind, text }
+    }
+
+    /// One that neither begins nor ends a wave.
+    pub fn other(at: Option<Timestamp>, text: impl Into<String>) -> Self {
+        Self::new(EventKind::Other, at, text)
+    }
+}
 
 /// Those of each wave that is kept.
 fn casualties(impact: &IncidentImpact) -> impl Iterator<Item = &[Casualty]> {
@@ -85,18 +109,27 @@ pub(super) fn events(impact: &IncidentImpact) -> Vec<Event> {
     );
     let mut events = deaths(
         &impact.casualties,
-        (impact.first_failure_at, FIRST_FAILURE.to_owned()),
-        (impact.verdict_at, verdict),
+        Event::new(
+            EventKind::FirstFailure,
+            impact.first_failure_at,
+            "first failed probe",
+        ),
+        Event::other(impact.verdict_at, verdict),
     );
     for (before, relapse) in casualties(impact).zip(&impact.first_relapses) {
-        events.push((
+        events.push(end(
             relapse.recovered_at,
-            end(relapse.was_worked_around, spares_region(before)),
+            relapse.was_worked_around,
+            spares_region(before),
         ));
         events.extend(deaths(
             &relapse.casualties,
-            (relapse.first_failure_at, FURTHER_FAILURE.to_owned()),
-            (relapse.verdict_at, "verdict: down again".to_owned()),
+            Event::new(
+                EventKind::Relapse,
+                relapse.first_failure_at,
+                "a probe fails again",
+            ),
+            Event::other(relapse.verdict_at, "verdict: down again"),
         ));
     }
     events
@@ -113,23 +146,27 @@ fn deaths(casualties: &[Casualty], failure: Event, verdict: Event) -> Vec<Event>
             Some(address) => format!("server {address}"),
             None => "the whole region".to_owned(),
         };
-        let fails = if events.is_empty() {
-            format!("{}: {subject}", failure.1)
+        let at = casualty.first_failure_at;
+        events.push(if events.is_empty() {
+            Event::new(failure.kind, at, format!("{}: {subject}", failure.text))
         } else {
-            format!("{subject} fails")
-        };
-        events.push((casualty.first_failure_at, fails));
-        events.push((casualty.verdict_at, format!("verdict: {subject} is down")));
+            Event::other(at, format!("{subject} fails"))
+        });
+        events.push(Event::other(
+            casualty.verdict_at,
+            format!("verdict: {subject} is down"),
+        ));
     }
     events
 }
 
-pub(super) fn last_end(impact: &IncidentImpact) -> String {
+pub(super) fn last_end(impact: &IncidentImpact) -> Event {
     if impact.is_removed {
-        return "the region or the service is removed".to_owned();
+        return Event::other(impact.ended_at, "the region or the service is removed");
     }
     let last = casualties(impact).nth(impact.relapses as usize);
     end(
+        impact.ended_at,
         impact.is_worked_around,
         last.map_or(!impact.dead_servers.is_empty(), spares_region),
     )
@@ -139,15 +176,11 @@ fn spares_region(wave: &[Casualty]) -> bool {
     !wave.is_empty() && wave.iter().all(|it| it.server.is_some())
 }
 
-fn end(is_worked_around: bool, region_lived: bool) -> String {
-    match (is_worked_around, region_lived) {
-        (false, _) => RECOVERY.to_owned(),
-        (true, false) => format!("{RECOVERY}, without its dead addresses"),
-        (true, true) => WORKAROUND.to_owned(),
-    }
-}
-
-/// Whether an event is the end of a wave.
-pub(super) fn is_end(event: &str) -> bool {
-    event.starts_with(RECOVERY) || event == WORKAROUND
+fn end(at: Option<Timestamp>, is_worked_around: bool, region_lived: bool) -> Event {
+    let text = match (is_worked_around, region_lived) {
+        (false, _) => "up again",
+        (true, false) => "up again, without its dead addresses",
+        (true, true) => "what is still dead has left DNS and the caches",
+    };
+    Event::new(EventKind::Recovery, at, text)
 }
