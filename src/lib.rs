@@ -41,7 +41,8 @@
 //! | What does a drain do? | `core/state/maintenance.rs`; its progress: `core/status/drain.rs` |
 //! | How long were users affected? | `core/incident` |
 //! | Which notices become one message? | `core/status/grouping.rs`, `notify/audience.rs` |
-//! | What comes first on the page? | `api/page/condition.rs`, `row.rs` |
+//! | What is wrong, and how badly? | `core/findings`: the kinds in `kind.rs`, their order in `condition.rs`; when a notice ends: `core/status/ends.rs` |
+//! | What comes first on the page and in `status`? | `api/summary`; what a node without a quorum says: `api/node_findings.rs` |
 //! | Where does the status come from? | `core/status/service.rs` |
 //! | When is a service protected? | `core/status/readiness.rs`; `node/record_checks` checks each node's rights |
 //! | When may the leader send a write, and when does it withdraw a switch? | `leader/lease.rs`, `leader/proposals.rs` |
@@ -56,12 +57,12 @@
 //! | What keeps a change of members from losing the quorum? | `raft/roll_call.rs` |
 //! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `core/state/restore.rs` |
 //! | What does a rollout wait for, and when does traffic return? | `core/rollout/steps.rs`; `leader/guards.rs` asks the guards |
-//! | How does only one region get the lease? | `core/decision/lease.rs`, `grants.rs`; what stops its holder in time: `cli/lease` |
+//! | How does only one region get the lease? | `core/decision/lease.rs`, `grants.rs`; what stops its holder in time: `lease/keeper.rs` |
 //! | Which step runs next, and what holds it? | `core/steps/next.rs` decides, `leader/steps.rs` runs it |
-//! | What lets a database write, and what proves that it has stopped? | `core/writer`; the kernel's part: `cli/watchdog/firewall.rs` |
+//! | What lets a database write, and what proves that it has stopped? | `core/writer`; the kernel's part: `watchdog/firewall.rs` |
 //! | What is checked before a healthy primary is fenced? | `core/steps/before_fence.rs` |
 //! | What may a promotion lose? | `core/health/gate.rs`, `core/steps/loss.rs` |
-//! | When is a node stale, removed or superseded, and what does it answer then? | `node/standing.rs` and `node/fences.rs` find out; `api/grpc/standing.rs` |
+//! | When is a node stale, removed or superseded, and what does it answer then? | `node/standing.rs` and `node/fences.rs` find out; `api/standing.rs` |
 //! | What does the cluster tell people, and how does nothing get lost? | `core/status/news.rs`, `node/notices.rs`; who sends: `node/sending.rs`; a refused message: `notify/queue.rs` |
 //! | How does others' text stay text? | `core/model/printable.rs` at each place of output; chats: `notify/text.rs` |
 //! | What keeps thousands of switches from crowding out reports and commands? | `leader/admission.rs`; their writes: `leader/rush.rs` |
@@ -70,8 +71,8 @@
 //! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `core/health/heartbeat_trail.rs` dates a predecessor's heartbeats, `core/decision/gates.rs` decides |
 //! | What does a reload replace? | `node/reload.rs` |
 //! | What keeps reads from using up a provider's calls? | `providers/budget`; `leader/turns.rs` and `inspect/allowance.rs` use it |
-//! | How are files that people write read? | `base/text_file.rs`: encodings; `base/settings/syntax.rs`: the cause of a mistake in TOML; `base/settings`: keys and values |
-//! | What makes `cluster create` safe to repeat? | `cli/cluster/mod.rs`; what runs on the machines: `cli/cluster/host.sh` |
+//! | How are files that people write read? | `base/text_file.rs`: encodings; `base/settings/syntax.rs`: the cause of a mistake in TOML; `base/settings`: keys and values; what a service file means: `service_file/validate` |
+//! | What makes `cluster create` safe to repeat? | `installer/lib.rs`; what runs on the machines: `installer/host.sh` |
 //! | Where does a new provider go? | [`providers`] explains it |
 //!
 //! # Crates
@@ -81,7 +82,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`core`] | every decision: services, opinions, verdicts, rules, switches, evidence. No I/O, no clock, no randomness |
+//! | [`core`] | every decision: services, opinions, verdicts, rules, switches, evidence; also findings and incidents. No I/O, no clock, no randomness |
 //! | [`leader`] | what only the leader does: propose due decisions, and deliver them to each record |
 //! | [`raft`] | consensus and storage. No type of openraft or sled leaves it |
 //! | [`probe`] | schedules and runs probes, notices a blind site, reports runs |
@@ -94,7 +95,10 @@
 //! | [`recording`] | each node records what it applies, and keeps it for a week |
 //! | [`history`] | evidence as a file, and the replay of a recording under another policy |
 //! | [`api`] | what clients see: gRPC, JSON, metrics, the status page |
-//! | [`cli`] | `quoratectl` |
+//! | [`cli`] | `quoratectl`: its command line, and the commands that only call the API |
+//! | [`installer`] | `quoratectl cluster` and `quorated setup` |
+//! | [`lease`], [`watchdog`] | what runs beside a job, and beside a database |
+//! | [`client`] | what these four share: the connection, exit codes, output |
 //! | [`node`] | starts all parts of a node and connects them |
 //! | [`trial`] | `quorated try`: one node that writes nothing |
 //! | [`demo`] | a whole cluster on one machine, and a judge |
@@ -115,6 +119,7 @@
 //! | region | one deployment of the service: the values of its records, and the endpoints to probe |
 //! | site | where a node runs. Votes are counted by site, over the sites of Raft's voting members |
 //! | run | equal probe results in a row, with their count |
+//! | streak | the time in which one probe fails at one site, as incidents date it |
 //! | lapse, degraded | a slow answer or a run of failures; a region with many of them that is not down |
 //! | opinion | what one site reports of a region: up, down or unknown |
 //! | blind | a site that cannot reach its controls. It has opinions only on regions that it has reached since |
@@ -141,6 +146,7 @@
 //! | writer, watchdog | the region whose database has the newest data; the process that ties its writes to the lease |
 //! | roster, promise | the watchdogs of a service; a standby's word that it is not promoted for a while, which lets the primary write without the nodes |
 //! | drift | the provider answers something other than the committed state |
+//! | finding, notice | something that is wrong, with its cause and the next command; its beginning and end, sent to people |
 //! | evidence | everything that a switch was based on |
 //! | log time | the cluster's clock, see below |
 //!

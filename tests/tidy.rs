@@ -537,6 +537,23 @@ fn test_exists(root: &Path, test: &str) -> bool {
     texts.any(|text| text.contains(&format!("fn {name}()")))
 }
 
+#[test]
+fn the_maps_name_only_files_that_exist() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    for map in ["src/lib.rs", ".github/CONTRIBUTING.md"] {
+        let text = std::fs::read_to_string(root.join(map)).unwrap();
+        let quoted = text.split('`').skip(1).step_by(2);
+        let paths: Vec<_> = quoted
+            .filter(|word| word.contains('/') && !word.contains([' ', '\n']))
+            .collect();
+        assert!(paths.len() > 5, "{map} names no files");
+        for path in paths {
+            let exists = root.join(path).exists() || root.join("src").join(path).exists();
+            assert!(exists, "{map} names {path}, which does not exist");
+        }
+    }
+}
+
 /// A new dependency of the core must be as pure as these.
 #[test]
 fn the_core_has_only_pure_dependencies() {
