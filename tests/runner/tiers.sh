@@ -83,12 +83,13 @@ run_together() {
     tests=$(awk -v computing="$computing" '$1 !~ computing' <<< "$tests")
     case $tier in
         first) run_tests "$threads" <<< "$tests" ;;
+        # The guides start whole machines, and would starve the other clusters.
         # Beside other clusters, a database would miss its deadlines, and the torture would have a fault that no history shows.
         changed)
-            for part in databases torture; do awk -v part="^$part::" '$1 ~ part' <<< "$tests" > "$scratch/$part"; done
-            awk '$1 !~ /^(databases|torture)::/' <<< "$tests" | run_tests "$threads"
-            run_tests "$threads" < "$scratch/databases"
-            run_tests "$threads" < "$scratch/torture"
+            awk '$1 !~ /^(readme|databases|torture)::/' <<< "$tests" | run_tests "$threads"
+            for part in readme databases torture; do
+                awk -v part="^$part::" '$1 ~ part' <<< "$tests" | run_tests "$threads"
+            done
             ;;
         # Some of them measure the machine.
         release) sort -s -t $'\t' -k 3,3 <<< "$tests" | run_tests 1 ;;
