@@ -41,15 +41,15 @@ pub(super) struct Rushes(BTreeMap<ProviderName, Rush>);
 struct Rush {
     /// So many switches in quick succession are delivered as usual. More are a rush.
     first_few: usize,
-    streak: Mutex<Streak>,
-    /// Whether the provider has answered a read during the streak. It has a receiver for each place that is being written.
+    burst: Mutex<Burst>,
+    /// Whether the provider has answered a read during the burst. It has a receiver for each place that is being written.
     has_answered: watch::Sender<bool>,
     read_turns: Semaphore,
     planned_turns: Semaphore,
 }
 
 /// Switches that began in quick succession.
-struct Streak {
+struct Burst {
     switches: usize,
     ends: Instant,
 }
@@ -91,7 +91,7 @@ impl Rush {
     fn new(first_few: usize) -> Self {
         Self {
             first_few,
-            streak: Mutex::new(Streak {
+            burst: Mutex::new(Burst {
                 switches: 0,
                 ends: Instant::now(),
             }),
@@ -101,8 +101,8 @@ impl Rush {
         }
     }
 
-    fn streak(&self) -> MutexGuard<'_, Streak> {
-        self.streak.lock().unwrap_or_else(PoisonError::into_inner)
+    fn burst(&self) -> MutexGuard<'_, Burst> {
+        self.burst.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn is_writing(&self) -> bool {
@@ -110,8 +110,8 @@ impl Rush {
     }
 
     fn is_on(&self) -> bool {
-        let streak = self.streak();
-        streak.switches > self.first_few && (Instant::now() < streak.ends || self.is_writing())
+        let burst = self.burst();
+        burst.switches > self.first_few && (Instant::now() < burst.ends || self.is_writing())
     }
 
     /// Runs the write of a planned switch in its turn. One that hangs gives the turn away, and goes on.
@@ -127,14 +127,14 @@ impl Rush {
     /// Counts a switch. Returns whether it comes after the first few.
     fn join(&self) -> bool {
         let now = Instant::now();
-        let mut streak = self.streak();
-        if now >= streak.ends && !self.is_writing() {
-            streak.switches = 0;
+        let mut burst = self.burst();
+        if now >= burst.ends && !self.is_writing() {
+            burst.switches = 0;
             self.has_answered.send_replace(false);
         }
-        streak.switches += 1;
-        streak.ends = now + QUIET_TIME;
-        streak.switches > self.first_few
+        burst.switches += 1;
+        burst.ends = now + QUIET_TIME;
+        burst.switches > self.first_few
     }
 }
 
