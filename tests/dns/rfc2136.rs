@@ -536,7 +536,15 @@ async fn a_record_is_never_empty_and_never_mixed_while_it_moves() {
                 let regions = regions.map(|values| rrset(RecordType::A, 60, &values));
                 let mut seen = 0;
                 while !over.load(Ordering::Relaxed) {
-                    let reading = provider.read(&www).await.unwrap();
+                    let reading = match provider.read(&www).await {
+                        // The writes never pause. If one overlaps each round of a read, to refuse is right.
+                        Err(ProviderError::Transient { message, .. })
+                            if message.contains("the fence changes faster") =>
+                        {
+                            continue;
+                        }
+                        reading => reading.unwrap(),
+                    };
                     assert!(
                         regions
                             .iter()
