@@ -107,7 +107,7 @@
 //! | [`tls`], [`secret`] | certificates and identities; credentials that never get printed |
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
 //!
-//! Dependencies run in one direction: programs (`node`, `cli`, `demo`) use services (`api`, `leader`, `inspect`, `history`), these use
+//! Dependencies run in one direction: programs (`node`, `demo`, `cli` and the crates below it) use services (`api`, `leader`, `inspect`, `history`), these use
 //! adapters (`probe`, `providers`, `dns`, `aws`), and everything uses `core`, which sees nothing else. Only the programs use `raft`: services
 //! get the log through traits, and `raft` knows no provider and no configuration. The crates' manifests say who may use whom.
 //!

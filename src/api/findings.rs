@@ -99,7 +99,9 @@ enum Lack<'a> {
 
 impl<'a> Lack<'a> {
     fn of(list: &'a ListMembersResponse) -> Self {
-        let (mut voters, mut absent, mut stalled) = (0, vec![], vec![]);
+        let mut voters = 0;
+        let mut absent = vec![];
+        let mut stalled = vec![];
         for member in &list.members {
             if member.role() != MemberRole::Voter {
                 continue;

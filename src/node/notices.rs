@@ -27,8 +27,6 @@ const PAUSE: Duration = Duration::from_millis(300);
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long a node must have led before it knows the health of every member.
 const MEMBERS_KNOWN_AFTER: Duration = Duration::from_secs(10);
-/// How long it must have led before all watchdogs have called. While it had no quorum, their signs expired.
-const WATCHDOGS_KNOWN_AFTER: Duration = Duration::from_secs(5);
 /// About how many bytes of notices one entry has.
 const ENTRY_LENGTH: usize = 128 * 1024;
 /// About how many bytes a notice takes beside its text.
@@ -89,6 +87,7 @@ impl Node {
             if term != last_term {
                 since.clear();
             }
+            // While most disks hang, the state stands still. That time must not count towards the delay of a notice.
             if self.leads() && self.raft.has_storing_majority() && self.has_readers() {
                 let state = self.raft.with_state(State::clone);
                 let own = self.own_findings(&state);
@@ -154,9 +153,7 @@ impl Node {
             if open.contains(&topic) && !state.notices().is_inherited(&topic) {
                 continue;
             }
-            let is_premature =
-                matches!(topic, Topic::NotProtected(_)) && leading_for < WATCHDOGS_KNOWN_AFTER;
-            if !is_premature && state.is_notice_due(&topic, began.elapsed()) {
+            if state.is_notice_due(&topic, began.elapsed()) {
                 due.insert(topic, text);
             } else {
                 waiting.push(topic);
