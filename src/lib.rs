@@ -31,44 +31,44 @@
 //!
 //! | question | file |
 //! |---|---|
-//! | Where are votes counted? | `core/health/verdict.rs`; whose opinion counts: `core/health/counting.rs` and `proof.rs` |
-//! | What allows or blocks a switch? | the table of causes in `core/decision/cause.rs`; the rules: `core/decision/checks.rs` |
-//! | What does the leader do next? | `core/decision/due.rs` decides, `leader/delivery.rs` delivers |
-//! | Where is traffic, and when is a switch over? | `core/delivery` |
-//! | Where does an abort or a withdrawal lead? | `core/decision/way_back.rs` |
-//! | Which regions and addresses do the records hold? | `core/placement/wanted.rs`, `choice.rs`; their verdicts: `core/health/addresses.rs` |
-//! | When does a server flap, and when is traffic spread? | `core/placement/falls.rs`, `overload.rs` |
-//! | What does a drain do? | `core/state/maintenance.rs`; its progress: `core/status/drain.rs` |
-//! | How long were users affected? | `core/incident` |
-//! | Which notices become one message? | `core/status/grouping.rs`, `notify/audience.rs` |
-//! | What is wrong, and how badly? | `core/findings`: the kinds in `kind.rs`, their order in `condition.rs`; when a notice ends: `core/status/ends.rs` |
+//! | Where are votes counted? | `rules/reports/verdict.rs`; whose opinion counts: `rules/health/counting.rs` and `proof.rs` |
+//! | What allows or blocks a switch? | the table of causes in `rules/decision/cause.rs`; the rules: `rules/checks/switch.rs` |
+//! | What does the leader do next? | `rules/plan/due.rs` decides, `leader/delivery.rs` delivers |
+//! | Where is traffic, and when is a switch over? | `rules/delivery` |
+//! | Where does an abort or a withdrawal lead? | `rules/service/way_back.rs` |
+//! | Which regions and addresses do the records hold? | `rules/placement/wanted.rs`, `choice.rs`; their verdicts: `rules/health/addresses.rs` |
+//! | When does a server flap, and when is traffic spread? | `rules/service/falls.rs`, `rules/placement/overload.rs` |
+//! | What does a drain do? | `rules/state/maintenance.rs`; its progress: `telling/status/drain.rs` |
+//! | How long were users affected? | `telling/incident` |
+//! | Which notices become one message? | `telling/notices/grouping.rs`, `notify/audience.rs` |
+//! | What is wrong, and how badly? | `telling/findings/kinds`: how each begins and ends; their order: `telling/findings/condition.rs` |
 //! | What comes first on the page and in `status`? | `api/summary`; what a node without a quorum says: `api/node_findings.rs` |
-//! | Where does the status come from? | `core/status/service.rs` |
-//! | When is a service protected? | `core/status/readiness.rs`; `node/record_checks` checks each node's rights |
+//! | Where does the status come from? | `telling/status/service.rs` |
+//! | When is a service protected? | `telling/status/readiness.rs`; `node/record_checks` checks each node's rights |
 //! | When may the leader send a write, and when does it withdraw a switch? | `leader/lease.rs`, `leader/proposals.rs` |
 //! | Where is a late write refused? | by the DNS service itself (grades A and B): read `update` in `providers/rfc2136/mod.rs` first. Grade C cannot refuse: `leader/reconcile.rs` corrects the record |
 //! | What may a node say to its peers? | `raft/guard.rs`: votes and leaders; `raft/server.rs`: the rest |
 //! | Who notices a store that was restored or created again, or a state that differs? | `raft/peer_status.rs` |
-//! | How do nodes of two releases get the same state? | `core/model/version.rs`: how to change a rule; `core/state/version.rs`: when the new one begins; `core/decision/sentence.rs`: changed words |
+//! | How do nodes of two releases get the same state? | `rules/model/version.rs`: how to change a rule; `rules/state/version.rs`: when the new one begins; `rules/decision/sentence.rs`: changed words |
 //! | How does what an earlier release stored or named keep working? | [`upgrade`]; when a running cluster converts its state: `raft/upgrade.rs` |
 //! | What proves that a leader still leads? | `raft/proof.rs` |
 //! | Who leads when the leader is lost, and how soon? | `raft/election.rs` |
 //! | Why is a slow disk or link not taken for a dead one? | `raft/pace.rs`; why opinions stay fresh: `leader/reports.rs` |
 //! | What keeps a change of members from losing the quorum? | `raft/roll_call.rs` |
-//! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `core/state/restore.rs` |
-//! | What does a rollout wait for, and when does traffic return? | `core/rollout/steps.rs`; `leader/guards.rs` asks the guards |
-//! | How does only one region get the lease? | `core/decision/lease.rs`, `grants.rs`; what stops its holder in time: `lease/keeper.rs` |
-//! | Which step runs next, and what holds it? | `core/steps/next.rs` decides, `leader/steps.rs` runs it |
-//! | What lets a database write, and what proves that it has stopped? | `core/writer`; the kernel's part: `watchdog/firewall.rs` |
-//! | What is checked before a healthy primary is fenced? | `core/steps/before_fence.rs` |
-//! | What may a promotion lose? | `core/health/gate.rs`, `core/steps/loss.rs` |
+//! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `rules/state/restore.rs` |
+//! | What does a rollout wait for, and when does traffic return? | `rules/plan/rollout.rs`; `leader/guards.rs` asks the guards |
+//! | How does only one region get the lease? | `rules/writer/lease.rs`, `rules/service/grants.rs`; what stops its holder in time: `lease/keeper.rs` |
+//! | Which step runs next, and what holds it? | `rules/plan/steps/next.rs` decides, `leader/steps.rs` runs it |
+//! | What lets a database write, and what proves that it has stopped? | `rules/writer`; the kernel's part: `watchdog/firewall.rs` |
+//! | What is checked before a healthy primary is fenced? | `rules/plan/steps/before_fence.rs` |
+//! | What may a promotion lose? | `rules/reports/gate.rs`, `rules/checks/loss.rs` |
 //! | When is a node stale, removed or superseded, and what does it answer then? | `node/standing.rs` and `node/fences.rs` find out; `api/standing.rs` |
-//! | What does the cluster tell people, and how does nothing get lost? | `core/status/news.rs`, `node/notices.rs`; who sends: `node/sending.rs`; a refused message: `notify/queue.rs` |
-//! | How does others' text stay text? | `core/model/printable.rs` at each place of output; chats: `notify/text.rs` |
+//! | What does the cluster tell people, and how does nothing get lost? | `telling/notices/news.rs`, `node/notices.rs`; who sends: `node/sending.rs`; a refused message: `notify/queue.rs` |
+//! | How does others' text stay text? | `rules/model/printable.rs` at each place of output; chats: `notify/text.rs` |
 //! | What keeps thousands of switches from crowding out reports and commands? | `leader/admission.rs`; their writes: `leader/rush.rs` |
 //! | What keeps clients from exhausting a node? | `api/connections.rs`, `api/grpc/open_calls.rs` and `api/reads.rs` |
-//! | When does a leader hand over? | `core/state/handover.rs` decides, `node/record_checks` and `node/table_checks.rs` check, `node/handover.rs` executes |
-//! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `core/health/heartbeat_trail.rs` dates a predecessor's heartbeats, `core/decision/gates.rs` decides |
+//! | When does a leader hand over? | `rules/plan/handover.rs` decides, `node/record_checks` and `node/table_checks.rs` check, `node/handover.rs` executes |
+//! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `rules/reports/heartbeat_trail.rs` dates a predecessor's heartbeats, `rules/checks/tables.rs` decides |
 //! | What does a reload replace? | `node/reload.rs` |
 //! | What keeps reads from using up a provider's calls? | `providers/budget`; `leader/turns.rs` and `inspect/allowance.rs` use it |
 //! | How are files that people write read? | `base/text_file.rs`: encodings; `base/settings/syntax.rs`: the cause of a mistake in TOML; `base/settings`: keys and values; what a service file means: `service_file/validate` |
@@ -82,7 +82,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`core`] | every decision: services, opinions, verdicts, rules, switches, evidence; also findings and incidents. No I/O, no clock, no randomness |
+//! | [`rules`] | what decides where traffic and writes go: verdicts, placement, checks, switches, steps, leases. No I/O, no clock, no randomness |
+//! | [`telling`] | what the cluster reports: status, findings, notices, incidents, explanations. It reads the rules, and is as pure |
 //! | [`leader`] | what only the leader does: propose due decisions, and deliver them to each record |
 //! | [`raft`] | consensus and storage. No type of openraft or sled leaves it |
 //! | [`probe`] | schedules and runs probes, notices a blind site, reports runs |
@@ -108,7 +109,7 @@
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
 //!
 //! Dependencies run in one direction: programs (`node`, `demo`, `cli` and the crates below it) use services (`api`, `leader`, `inspect`, `history`), these use
-//! adapters (`probe`, `providers`, `dns`, `aws`), and everything uses `core`, which sees nothing else. Only the programs use `raft`: services
+//! adapters (`probe`, `providers`, `dns`, `aws`), and everything uses `rules`, which sees nothing else. `raft` and the adapters do not see `telling`. Only the programs use `raft`: services
 //! get the log through traits, and `raft` knows no provider and no configuration. The crates' manifests say who may use whom.
 //!
 //! # Words
@@ -140,7 +141,7 @@
 //! | rollout | traffic moves to another region in steps. Each step is a switch |
 //! | guard | what a rollout checks besides the verdicts, such as a rate of errors |
 //! | gate | a condition on the target region, such as the lag of its database |
-//! | action | a program or HTTP call of the node file. (`Action` in `core` is what a log entry does) |
+//! | action | a program or HTTP call of the node file. (`Action` in `rules` is what a log entry does) |
 //! | step, procedure | work around a switch, in a phase; the steps of one switch |
 //! | pending | a decision that waits for its steps, and is not in effect yet |
 //! | writer, watchdog | the region whose database has the newest data; the process that ties its writes to the lease |
@@ -249,7 +250,6 @@ pub use quorate_base::{dns, problem, runtime, secret, settings, text_file, tls};
 pub use quorate_cli as cli;
 pub use quorate_client as client;
 pub use quorate_config as config;
-pub use quorate_core as core;
 pub use quorate_history as history;
 pub use quorate_inspect as inspect;
 pub use quorate_installer as installer;
@@ -260,6 +260,8 @@ pub use quorate_probe as probe;
 pub use quorate_proto as proto;
 pub use quorate_providers as providers;
 pub use quorate_raft as raft;
+pub use quorate_rules as rules;
 pub use quorate_service_file as service_file;
 pub use quorate_stored::{recording, upgrade};
+pub use quorate_telling as telling;
 pub use quorate_watchdog as watchdog;

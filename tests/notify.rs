@@ -9,8 +9,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex};
 
 use quorate::config;
-use quorate::core::{Audience, Notice, Occasion, Summary, Topic};
 use quorate::notify::{Channel, Message, Progress};
+use quorate::rules::{Occasion, Topic};
+use quorate::telling::{Audience, Notice, Summary};
 use serde_json::json;
 
 use crate::common::fake_channels::{CHAT, FakeChannels, PAGER, PHONE};

@@ -15,7 +15,7 @@ usage: tests/run.sh                    the first tier, which every commit must p
        tests/run.sh replay WORLD       what happens in one; see tests/simulation/README.md
        tests/run.sh shrink WORLD [FAULT]
 
-A PART is a test, or the module that holds it: `dns`, `providers::powerdns` or `unit::core`. A `*` stands for any text.
+A PART is a test, or the module that holds it: `dns`, `providers::powerdns` or `unit::rules`. A `*` stands for any text.
 
 `changed` remembers what has passed. After an interruption or a mend, it runs only the rest, and what the mend can affect.
 

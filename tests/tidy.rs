@@ -11,7 +11,8 @@ const RULES: &[Rule] = &[
     files_say_what_they_are,
     nothing_is_unfinished,
     only_the_store_names_its_engine,
-    the_core_is_pure,
+    rules_and_telling_are_pure,
+    the_rules_form_layers,
     inspections_cannot_write,
     the_servers_do_not_use_each_other,
     nothing_is_unwrapped,
@@ -171,13 +172,14 @@ fn only_the_store_names_its_engine(name: &str, text: &str) -> Vec<String> {
 }
 
 /// std without the world. The crate's manifest limits what else it can use.
-fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
+fn rules_and_telling_are_pure(name: &str, text: &str) -> Vec<String> {
+    let is_pure_crate = name.starts_with("src/rules/") || name.starts_with("src/telling/");
     // What breaks rules in test builds is the one thing in there that a process shares.
-    if !name.starts_with("src/core/") || name == "src/core/sabotage.rs" {
+    if !is_pure_crate || name == "src/rules/sabotage.rs" {
         return Vec::new();
     }
     let mut forbidden = Vec::new();
-    if name != "src/core/decision/seal.rs" {
+    if name != "src/rules/model/seal.rs" {
         forbidden.extend(["sha2::", "hex::", "serde_json::"].map(str::to_owned));
     }
     let world = [
@@ -210,12 +212,78 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
         if line == "use std::sync::Arc;" {
             continue;
         }
+        // Consensus lends them the writer of a snapshot.
+        if ["src/rules/state/machine.rs", "src/telling/state.rs"].contains(&name)
+            && line.starts_with("use std::io::")
+        {
+            continue;
+        }
         // These cells remember hashes of switches that never change, so no result depends on who fills them.
-        if name == "src/core/state/parts/ended.rs" && line == "use std::sync::{Arc, OnceLock};" {
+        if name == "src/rules/service/parts/ended.rs" && line == "use std::sync::{Arc, OnceLock};" {
             continue;
         }
         for word in forbidden.iter().filter(|word| has_word(line, word)) {
-            wrong.push(format!("{name}:{i}: the core is pure, without `{word}`"));
+            wrong.push(format!(
+                "{name}:{i}: rules and telling are pure, without `{word}`"
+            ));
+        }
+    }
+    wrong
+}
+
+/// A folder uses only those before it. A method needs no import, so each large type keeps its methods in its own folder.
+fn the_rules_form_layers(name: &str, text: &str) -> Vec<String> {
+    const LAYERS: [&str; 12] = [
+        "model",
+        "reports",
+        "decision",
+        "delivery",
+        "writer",
+        "log",
+        "service",
+        "health",
+        "placement",
+        "checks",
+        "plan",
+        "state",
+    ];
+    const HOMES: [(&str, &str); 7] = [
+        ("ServiceState", "service"),
+        ("Electorate", "health"),
+        ("ServiceHealth", "health"),
+        ("Placer", "placement"),
+        ("Gates", "checks"),
+        ("Checks", "checks"),
+        ("State", "state"),
+    ];
+    let Some((folder, _)) = name
+        .strip_prefix("src/rules/")
+        .and_then(|path| path.split_once('/'))
+    else {
+        return vec![];
+    };
+    let Some(place) = LAYERS.iter().position(|layer| *layer == folder) else {
+        return vec![format!("{name}: `{folder}` is no layer")];
+    };
+    let mut wrong = vec![];
+    for (i, line) in code(name, text) {
+        for later in LAYERS[place + 1..]
+            .iter()
+            .filter(|later| line.contains(&format!("crate::{later}::")))
+        {
+            wrong.push(format!("{name}:{i}: `{folder}` lies below `{later}`"));
+        }
+        for (owner, home) in HOMES {
+            if line.starts_with("impl")
+                && line.ends_with('{')
+                && has_word(line, owner)
+                && !line.contains(" for ")
+                && home != folder
+            {
+                wrong.push(format!(
+                    "{name}:{i}: the methods of `{owner}` belong in `{home}`"
+                ));
+            }
         }
     }
     wrong
@@ -359,6 +427,18 @@ fn each_rule_finds_what_it_looks_for() {
     let table: &[(Rule, &str, &str, usize)] = &[
         (files_say_what_they_are, "src/a.rs", "fn a() {}", 1),
         (
+            the_rules_form_layers,
+            "src/rules/health/a.rs",
+            "use crate::plan::due::Planner;\nuse crate::model::a;",
+            1,
+        ),
+        (
+            the_rules_form_layers,
+            "src/rules/plan/a.rs",
+            "impl State {\nimpl Planner<'_> {",
+            1,
+        ),
+        (
             the_servers_do_not_use_each_other,
             "src/api/page/a.rs",
             "use crate::grpc::b;",
@@ -401,26 +481,26 @@ fn each_rule_finds_what_it_looks_for() {
             0,
         ),
         (
-            the_core_is_pure,
-            "src/core/a.rs",
+            rules_and_telling_are_pure,
+            "src/rules/a.rs",
             "use serde_json::Value;",
             1,
         ),
         (
-            the_core_is_pure,
-            "src/core/decision/seal.rs",
+            rules_and_telling_are_pure,
+            "src/rules/model/seal.rs",
             "use serde_json::Value;\nuse std::fs::File;",
             1,
         ),
         (
-            the_core_is_pure,
-            "src/core/a.rs",
+            rules_and_telling_are_pure,
+            "src/rules/a.rs",
             "use std::{time::Duration};\nlet x = std::env::var(\"A\");",
             1,
         ),
         (
-            the_core_is_pure,
-            "src/core/a.rs",
+            rules_and_telling_are_pure,
+            "src/rules/a.rs",
             "use serde::Serialize;\n#[cfg(test)]\nuse serde_json::json;",
             0,
         ),
@@ -554,10 +634,10 @@ fn the_maps_name_only_files_that_exist() {
     }
 }
 
-/// A new dependency of the core must be as pure as these.
+/// A new dependency of the rules must be as pure as these.
 #[test]
-fn the_core_has_only_pure_dependencies() {
-    let manifest: toml::Table = include_str!("../src/core/Cargo.toml").parse().unwrap();
+fn the_rules_have_only_pure_dependencies() {
+    let manifest: toml::Table = include_str!("../src/rules/Cargo.toml").parse().unwrap();
     let names: Vec<_> = manifest["dependencies"]
         .as_table()
         .unwrap()
@@ -580,18 +660,18 @@ fn the_core_has_only_pure_dependencies() {
     );
 }
 
-/// The files of the core build on each other, so that a reader can start at the bottom.
+/// The files of the rules build on each other, so that a reader can start at the bottom.
 #[test]
-fn the_core_has_no_import_circle() {
-    let core = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/core");
+fn the_rules_have_no_import_circle() {
+    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/rules");
     let mut files = Vec::new();
-    collect(&core, &mut files);
+    collect(&rules, &mut files);
     let mut modules = BTreeMap::new();
     for file in files {
         if file.extension().is_none_or(|extension| extension != "rs") {
             continue;
         }
-        let name = file.strip_prefix(&core).unwrap().with_extension("");
+        let name = file.strip_prefix(&rules).unwrap().with_extension("");
         let name = name.to_str().unwrap().replace('/', "::");
         if name != "lib" && !name.starts_with("tests") {
             modules.insert(
@@ -600,11 +680,11 @@ fn the_core_has_no_import_circle() {
             );
         }
     }
-    assert!(modules.len() > 20, "the core was not found");
+    assert!(modules.len() > 20, "the rules were not found");
     assert_eq!(
         import_circle(&modules),
         Vec::<String>::new(),
-        "these files of src/core import each other in a circle"
+        "these files of src/rules import each other in a circle"
     );
 
     // The rule notices a circle.
@@ -618,7 +698,7 @@ fn the_core_has_no_import_circle() {
     );
 }
 
-/// The modules of the core that import each other in a circle.
+/// The modules of the rules that import each other in a circle.
 fn import_circle(modules: &BTreeMap<String, String>) -> Vec<String> {
     let mut imports: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (name, text) in modules {
@@ -724,6 +804,6 @@ fn a_change_selects_the_slow_tests_that_it_can_affect() {
     };
     assert_eq!(affected("src/providers/hetzner/mod.rs"), "*hetzner* fuzz\n");
     assert_eq!(affected("tests/dns/wildcards.rs"), "dns providers\n");
-    assert_eq!(affected("src/core/lib.rs"), "*\n");
+    assert_eq!(affected("src/rules/lib.rs"), "*\n");
     assert_eq!(affected("a-new-file"), "*\n");
 }

@@ -22,7 +22,7 @@ use self::redaction::Redaction;
 use self::reply::{Ending, Reply};
 use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, Value};
-use quorate_core::{ActionAnswer, ActionCall, ActionName, ClusterId, human_duration};
+use quorate_rules::{ActionAnswer, ActionCall, ActionName, ClusterId, human_duration};
 
 /// The pause after the first "not yet". It is short, because writes may be stopped meanwhile. Each further one is half as long again.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);

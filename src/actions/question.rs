@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use quorate_core::{ActionCall, ClusterId, millis};
+use quorate_rules::{ActionCall, ClusterId, millis};
 
 /// Each field with an example, with which templates are tried when they are read.
 pub(super) const EXAMPLE: [(&str, &str); 12] = [

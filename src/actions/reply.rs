@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::redaction::Redaction;
-use quorate_core::{ActionAnswer, RuleOutcome};
+use quorate_rules::{ActionAnswer, RuleOutcome};
 
 /// The longest detail, in bytes. The state keeps that much of a step's.
 const DETAIL_LIMIT: usize = 400;

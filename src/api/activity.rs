@@ -20,10 +20,11 @@ use tokio::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::standing::Standing;
-use quorate_core::{
+use quorate_rules::{
     Briefing, Epoch, JobLease, LeaseKind, LogTime, NoLease, RegionName, ServiceName, ServiceState,
-    State, WatchdogId, millis,
+    WatchdogId, millis,
 };
+use quorate_telling::ClusterState;
 
 /// Why the answer for a region is not HTTP 200.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,7 +117,7 @@ pub(super) struct LeaseReading {
 
 impl LeaseReading {
     pub fn of(
-        state: &State,
+        state: &ClusterState,
         names: &(String, String),
         kind: LeaseKind,
         watchdog: Option<&WatchdogId>,
@@ -130,7 +131,9 @@ impl LeaseReading {
             length: grant.as_ref().map_or(configured, |grant| grant.length),
             epoch: grant.map(|grant| grant.epoch),
             briefing: match watchdog {
-                Some(id) if state.watches_writers() => Some(service.brief(id, now)),
+                Some(id) if state.version().number.watches_writers() => {
+                    Some(service.brief(id, now))
+                }
                 _ => None,
             },
             applied_index: state.position().index,
@@ -174,7 +177,7 @@ pub(super) fn refuse_if_retired(cluster: &dyn Cluster) -> Result<(), Refusal> {
 }
 
 fn find<'s>(
-    state: &'s State,
+    state: &'s ClusterState,
     names: &(String, String),
 ) -> Result<(&'s ServiceState, RegionName), Refusal> {
     let list = |names: Vec<String>| {
@@ -227,8 +230,8 @@ fn find<'s>(
 mod tests {
     use std::time::Duration;
 
-    use quorate_core::Outcome;
-    use quorate_core::fixtures::{Cluster, service};
+    use quorate_rules::Outcome;
+    use quorate_telling::fixtures::{Cluster, service};
 
     #[test]
     fn the_gap_lasts_from_the_outage_or_the_switch_to_the_first_lease() {

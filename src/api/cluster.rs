@@ -9,10 +9,6 @@ use tokio::sync::{mpsc, watch};
 use crate::reads::{compute, survey};
 use crate::standing::Standing;
 use quorate_base::tls::Identity;
-use quorate_core::{
-    Action, Actor, EndpointId, Holder, LogTime, MembershipChange, NodeId, Position, ProviderName,
-    Record, Response, RrSet, Service, ServiceName, State,
-};
 use quorate_inspect::{InspectionRequest, NodeAnswer};
 use quorate_leader::{
     ProviderTest, ProviderTestError, ProviderTestReport, TestProgress, VerdictChange,
@@ -20,7 +16,12 @@ use quorate_leader::{
 use quorate_proto::errors::Violation;
 use quorate_proto::raft::EndpointChecks;
 use quorate_proto::v1::{self, Consistency, ReadInfo};
+use quorate_rules::{
+    Action, Actor, EndpointId, Holder, LogTime, MembershipChange, NodeId, Position, ProviderName,
+    Record, Response, RrSet, Service, ServiceName,
+};
 use quorate_stored::recording::Recorder;
+use quorate_telling::ClusterState;
 
 /// Why the cluster did not do what it was asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -114,7 +115,7 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Calls `look` with the applied state. The state is locked meanwhile, so `look` copies what it needs and returns.
-    fn with_state(&self, look: &mut dyn FnMut(&State, ReadInfo));
+    fn with_state(&self, look: &mut dyn FnMut(&ClusterState, ReadInfo));
 
     /// The position of the last applied entry. It changes after the state does, and closes when the node stops.
     fn applied(&self) -> watch::Receiver<Position>;
@@ -259,7 +260,7 @@ pub trait Cluster: Send + Sync + 'static {
 
 impl dyn Cluster {
     /// A copy of the applied state. It shares the services with the original, so it is cheap.
-    pub fn copy(&self) -> (State, ReadInfo) {
+    pub fn copy(&self) -> (ClusterState, ReadInfo) {
         let mut copy = None;
         self.with_state(&mut |state, read| copy = Some((state.clone(), read)));
         copy.expect("`with_state` calls its argument")
@@ -269,7 +270,7 @@ impl dyn Cluster {
     pub async fn read_all<T: Send + 'static>(
         &self,
         consistency: Consistency,
-        look: impl FnOnce(&State) -> T + Send + 'static,
+        look: impl FnOnce(&ClusterState) -> T + Send + 'static,
     ) -> Result<(T, ReadInfo), ClusterError> {
         self.catch_up(consistency).await?;
         let (seen, mut read) = survey(|| self.copy(), |(state, read)| (look(&state), read)).await;
@@ -283,12 +284,12 @@ impl dyn Cluster {
     pub async fn read<T>(
         &self,
         consistency: Consistency,
-        look: impl FnOnce(&State) -> T,
+        look: impl FnOnce(&ClusterState) -> T,
     ) -> Result<(T, ReadInfo), ClusterError> {
         self.catch_up(consistency).await?;
         let mut look = Some(look);
         let mut seen = None;
-        let mut see = |state: &State, mut info: ReadInfo| {
+        let mut see = |state: &ClusterState, mut info: ReadInfo| {
             if consistency != Consistency::Stale {
                 info.age_ms = None;
             }

@@ -1,19 +1,20 @@
 //! The findings of the whole cluster: those of the log, and what this node knows of its peers.
 
 use crate::standing::Standing;
-use quorate_core::{Finding, FindingKind, State, Topic};
 use quorate_proto::v1::{ListMembersResponse, MemberHealth, MemberRole, MemberStatus};
+use quorate_rules::Topic;
+use quorate_telling::{ClusterState, Finding, FindingKind, Pointer};
 
 /// The worst first.
 pub fn of_cluster(
-    state: &State,
+    state: &ClusterState,
     members: &ListMembersResponse,
     standing: &Standing,
 ) -> Vec<Finding> {
     let mut findings = match standing {
         Standing::Retired(why) => {
             return vec![Finding::new(
-                FindingKind::Retired,
+                FindingKind::RETIRED,
                 None,
                 "",
                 why.to_string(),
@@ -60,16 +61,21 @@ fn ill_health(member: &MemberStatus) -> Option<Finding> {
 
 fn expiry(member: &MemberStatus) -> Option<Finding> {
     member.certificate_expires?;
+    let pointer = Pointer::after(',', "member list");
     let text = format!(
-        "the certificate of node {} expires soon: renew it with `quoratectl pki renew DIR`, see `quoratectl member list`",
+        "the certificate of node {} expires soon: renew it with `quoratectl pki renew DIR`{pointer}",
         member.id
     );
-    Some(Finding::about(Topic::Certificate(member.id), text).with_command("member list"))
+    Some(
+        Finding::about(Topic::Certificate(member.id), text)
+            .pointing([pointer])
+            .with_command("member list"),
+    )
 }
 
 fn no_leader(members: &ListMembersResponse) -> Finding {
     let lack = Lack::of(members);
-    Finding::new(FindingKind::NoLeader, None, "", lack.headline())
+    Finding::new(FindingKind::NO_LEADER, None, "", lack.headline())
         .because(lack.cause())
         .with_command("member list")
 }

@@ -1,4 +1,4 @@
-//! What this node can say at one moment: the core's findings, or its own probes while no quorum confirms those.
+//! What this node can say at one moment: the findings of the log, or its own probes while no quorum confirms those.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,9 @@ use serde::Serialize;
 
 use crate::findings;
 use crate::view::NodeView;
-use quorate_core::{EndpointId, Finding, FindingKind, ServiceState, State};
 use quorate_proto::v1::ListMembersResponse;
+use quorate_rules::{EndpointId, ServiceState};
+use quorate_telling::{ClusterState, Finding, FindingKind};
 
 pub(crate) struct NodeFindings {
     pub members: ListMembersResponse,
@@ -53,11 +54,11 @@ impl NodeFindings {
     }
 
     /// The worst first. A finding keeps its `explained_by` only if the page has that other finding.
-    pub fn of_service(&self, state: &State, service: &ServiceState) -> Vec<Finding> {
+    pub fn of_service(&self, state: &ClusterState, service: &ServiceState) -> Vec<Finding> {
         let mut findings = state.findings(service);
         if !self.has_quorum() {
             // A person's freeze is the one finding that does not rest on the sites' reports.
-            findings.retain(|finding| finding.kind == FindingKind::Frozen);
+            findings.retain(|finding| finding.kind == FindingKind::FROZEN);
             findings.extend(self.without_quorum(service));
             Finding::sort(&mut findings);
         }
@@ -79,11 +80,11 @@ impl NodeFindings {
         };
         let mut findings = vec![
             consequence(
-                FindingKind::NoVerdict,
+                FindingKind::NO_VERDICT,
                 "without a leader, there is no verdict",
             ),
             consequence(
-                FindingKind::NotProtected,
+                FindingKind::NOT_PROTECTED,
                 "without a leader, nothing switches",
             ),
         ];
@@ -101,7 +102,7 @@ impl NodeFindings {
             if fails && service.has_traffic(region) {
                 let text = format!("this node's probes of {region} fail");
                 findings.push(Finding::new(
-                    FindingKind::NoLeader,
+                    FindingKind::NO_LEADER,
                     name,
                     region.as_str(),
                     text,

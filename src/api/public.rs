@@ -17,7 +17,8 @@ use axum::routing::get;
 
 use crate::cluster::Cluster;
 use crate::standing::Standing;
-use quorate_core::{RegionName, ServiceName, State};
+use quorate_rules::{RegionName, ServiceName};
+use quorate_telling::ClusterState;
 
 type Answer = (StatusCode, &'static str);
 
@@ -54,7 +55,7 @@ async fn active(
     found
 }
 
-fn answer(state: &State, service: &ServiceName, region: &RegionName) -> Answer {
+fn answer(state: &ClusterState, service: &ServiceName, region: &RegionName) -> Answer {
     let Some(service) = state.services().get(service) else {
         return NOT_FOUND;
     };

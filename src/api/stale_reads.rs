@@ -9,8 +9,8 @@ use crate::cluster::Cluster;
 use crate::convert;
 use crate::long_text::LongText;
 use crate::standing::Standing;
-use quorate_core::human_duration;
 use quorate_proto::MAX_STATE_AGE;
+use quorate_rules::human_duration;
 use quorate_stored::upgrade::names::json::OutdatedKeys;
 
 /// Whether this node follows a leader: its state is fresh.

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use crate::convert;
-use quorate_core::{Finding, FindingKind, ServiceName};
 use quorate_proto::v1;
+use quorate_rules::ServiceName;
+use quorate_telling::{Finding, FindingKind};
 
 const NO_QUORUM: &str = "no quorum confirms what this node knows";
 
@@ -61,10 +62,10 @@ impl Standing {
 
     /// The only finding of a service at a node that has no quorum.
     fn lack_of_verdict(&self, service: Option<&ServiceName>) -> Finding {
-        let mut finding = Finding::new(FindingKind::NoVerdict, service, "", NO_QUORUM);
+        let mut finding = Finding::new(FindingKind::NO_VERDICT, service, "", NO_QUORUM);
         finding.explained_by = Some(match self {
-            Self::Retired(_) => FindingKind::Retired,
-            Self::Current | Self::Stale => FindingKind::NoLeader,
+            Self::Retired(_) => FindingKind::RETIRED,
+            Self::Current | Self::Stale => FindingKind::NO_LEADER,
         });
         finding.with_command("status")
     }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use crate::cluster::Cluster;
 use crate::standing::Standing;
-use quorate_core::{EndpointId, State};
 use quorate_proto::v1::{ListMembersResponse, ReadInfo};
+use quorate_rules::EndpointId;
+use quorate_telling::ClusterState;
 
 pub(crate) struct NodeView {
-    pub state: State,
+    pub state: ClusterState,
     pub read: ReadInfo,
     pub standing: Standing,
     /// It names a leader only while there is a quorum.

@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::{AwsError, HTTP, Keys, Settings, causes};
-use quorate_core::innermost;
+use quorate_rules::innermost;
 
 /// How long a load may take in all, with every region of STS.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(20);

@@ -36,7 +36,7 @@ use tokio::sync::OnceCell;
 use self::credentials::{CredentialCache, NoCredentials};
 use quorate_base::runtime::unix_time;
 use quorate_base::secret::Secret;
-use quorate_core::{clock_difference, excerpt, innermost};
+use quorate_rules::{clock_difference, excerpt, innermost};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many seconds the clocks may differ. AWS accepts signatures that are up to 5 minutes off, some services up to 15:

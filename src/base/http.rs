@@ -16,7 +16,7 @@ use rustls_platform_verifier::BuilderVerifierExt;
 
 use crate::runtime::unix_time;
 use crate::url;
-use quorate_core::{human_duration, innermost};
+use quorate_rules::{human_duration, innermost};
 
 /// The longest answer that is accepted, in bytes. Normal answers have a few hundred to a few thousand.
 pub const BODY_LIMIT: usize = 256 * 1024;

@@ -1,4 +1,4 @@
-//! What all other parts stand on. It knows the core's types, and nothing of providers, consensus or the API.
+//! What all other parts stand on. It knows the rules' types, and nothing of providers, consensus or the API.
 //!
 //! | module | contents |
 //! |---|---|

@@ -15,7 +15,7 @@ use tokio::process::{Child, Command};
 use crate::http::CallError;
 use crate::node_user::is_rehearsing;
 use crate::permissions::{command, explain_run, is_in_a_home};
-use quorate_core::excerpt;
+use quorate_rules::excerpt;
 
 /// The longest answer that is accepted, in bytes.
 pub const ANSWER_LIMIT: usize = 64 * 1024;

@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::{permissions, text_file};
-use quorate_core::is_unprintable;
+use quorate_rules::is_unprintable;
 
 /// The longest secret that is read, in bytes.
 const MAX_BYTES: u64 = 64 * 1024;

@@ -3,7 +3,7 @@
 //! Only the part of RFC 3986 that a probe needs: no user, no fragment, no escapes in hosts. It is written here because two
 //! parsers could understand one target differently.
 
-use quorate_core::{DomainName, Target, clip};
+use quorate_rules::{DomainName, Target, clip};
 
 /// An address and the path to request there.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -235,7 +235,7 @@ async fn return_free_memory() {
 /// Breaks the rule that the environment names, so that tests can show that they notice.
 #[cfg(feature = "testing")]
 fn sabotage() -> anyhow::Result<()> {
-    use quorate::core::Sabotage;
+    use quorate::rules::Sabotage;
     if let Ok(name) = std::env::var("QUORATE_SABOTAGE") {
         Sabotage::set(Some(name.parse::<Sabotage>().context("QUORATE_SABOTAGE")?));
         tracing::error!(

@@ -18,8 +18,9 @@ use quorate_client::lease_holders::warning_of_restore;
 use quorate_client::linux::become_owner;
 use quorate_client::output::{Screen, printable, table};
 use quorate_config::{self as config, NodeSection};
-use quorate_core::{Actor, NodeId, RegionName, ServiceName, ServiceState, clip, instant, millis};
 use quorate_raft::{Backup, Member, Restoration, StoppedNode};
+use quorate_rules::{Actor, NodeId, RegionName, ServiceName, ServiceState, clip, instant, millis};
+use quorate_telling::ClusterState;
 
 /// The longest backup that is read, in bytes.
 const BACKUP_LIMIT: u64 = 512 << 20;
@@ -185,7 +186,8 @@ pub async fn restore(
     let saved = file.as_deref().map(read).transpose()?;
     become_owner(&node.data)
         .map_err(|error| usage(format!("cannot become the user of the node: {error}")))?;
-    let mut store = StoppedNode::open(&node.data).map_err(|error| refused(error.to_string()))?;
+    let mut store = StoppedNode::open(&node.data, ClusterState::TYPE)
+        .map_err(|error| refused(error.to_string()))?;
     let now = millis(WallClock::default().now());
     let own = store
         .own_state(now)
@@ -237,7 +239,7 @@ fn refused(why: String) -> Failure {
 }
 
 fn decode(bytes: &[u8], file: &Path) -> Result<Backup, Failure> {
-    Backup::decode(bytes)
+    Backup::decode(bytes, ClusterState::TYPE)
         .map_err(|error| Failure::new(Exit::Invalid, format!("{}: {error}", file.display())))
 }
 

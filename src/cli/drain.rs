@@ -11,8 +11,8 @@ use super::verdict::{age, without_leader};
 use quorate_client::connect::{Admin, Kind, Session};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, count_services, ms, printable, some_of};
-use quorate_core::millis;
 use quorate_proto::v1::{self, Consistency, DrainStatus, DrainedService};
+use quorate_rules::millis;
 
 #[derive(Debug, Args)]
 #[group(skip)]

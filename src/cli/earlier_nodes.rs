@@ -2,8 +2,9 @@
 
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::Failure;
-use quorate_core::{FLAPPING, FindingKind, Severity};
 use quorate_proto::v1::{self, Phase, ServiceVerdict, StatusFinding, Verdict};
+use quorate_rules::FLAPPING;
+use quorate_telling::{FindingKind, Severity};
 
 pub fn is_author_of(verdict: &ServiceVerdict) -> bool {
     verdict.condition.is_empty()
@@ -31,28 +32,28 @@ pub fn findings(service: &ServiceVerdict) -> Vec<StatusFinding> {
     let switches = service.recent_automatic_switches;
     let texts = [
         (
-            Kind::Blocked,
+            Kind::BLOCKED,
             after("failover blocked by ", &service.blocked_by),
         ),
-        (Kind::Stuck, service.stalled.clone()),
-        (Kind::Drift, service.drift.clone()),
+        (Kind::STUCK, service.stalled.clone()),
+        (Kind::DRIFT, service.drift.clone()),
         (
-            Kind::Switch,
+            Kind::SWITCH,
             step.and_then(|progress| progress.next.clone()),
         ),
-        (Kind::Frozen, service.frozen.clone()),
+        (Kind::FROZEN, service.frozen.clone()),
         (
-            Kind::NotProtected,
+            Kind::NOT_PROTECTED,
             after("not protected: ", &service.not_protected),
         ),
-        (Kind::AtRisk, after("at risk: ", &service.at_risk)),
+        (Kind::AT_RISK, after("at risk: ", &service.at_risk)),
         (
-            Kind::Flapping,
+            Kind::FLAPPING,
             (switches >= FLAPPING)
                 .then(|| format!("{switches} automatic switches in the last hour")),
         ),
         (
-            Kind::Observed,
+            Kind::OBSERVED,
             (service.phase() == Phase::Observing).then(|| "nothing is written".to_owned()),
         ),
     ];
@@ -62,11 +63,11 @@ pub fn findings(service: &ServiceVerdict) -> Vec<StatusFinding> {
         let name = &region.region;
         let mut add = |kind, text| found.push(finding(kind, name, text));
         if region.verdict() == Verdict::Down {
-            add(Kind::RegionDown, format!("region {name} is down"));
+            add(Kind::REGION_DOWN, format!("region {name} is down"));
         }
         if !region.dropped_addresses.is_empty() {
             add(
-                Kind::ServersOut,
+                Kind::SERVERS_OUT,
                 format!(
                     "{name} serves without {}",
                     region.dropped_addresses.join(", ")
@@ -74,11 +75,11 @@ pub fn findings(service: &ServiceVerdict) -> Vec<StatusFinding> {
             );
         }
         if let Some(why) = &region.degraded {
-            add(Kind::Degraded, format!("region {name} is degraded: {why}"));
+            add(Kind::DEGRADED, format!("region {name} is degraded: {why}"));
         }
         for warning in &region.warnings {
             add(
-                Kind::ProbeWarning,
+                Kind::PROBE_WARNING,
                 format!("warning about region {name}: {}", warning.text),
             );
         }
@@ -123,7 +124,7 @@ fn assemble(
     let findings: Vec<_> = unwell
         .map(|member| {
             finding(
-                FindingKind::Node,
+                FindingKind::NODE,
                 &member.id.to_string(),
                 member.problem.clone(),
             )

@@ -11,8 +11,8 @@ use super::verdict::{age, headline, opinions, without_leader};
 use quorate_client::connect::{Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, ms, printable, table};
-use quorate_core::{Rule, earliest};
 use quorate_proto::v1::{self, ExplainResponse, RuleResult};
+use quorate_rules::{Rule, earliest};
 
 /// What to explain.
 #[derive(Debug, Args)]

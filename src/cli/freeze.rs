@@ -8,8 +8,8 @@ use serde_json::json;
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, printable};
-use quorate_core::{human_duration, millis};
 use quorate_proto::v1::{self, ServiceVerdict};
+use quorate_rules::{human_duration, millis};
 
 /// What to freeze, and why.
 #[derive(Debug, Args)]

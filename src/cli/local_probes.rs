@@ -8,9 +8,9 @@ use ipnet::IpNet;
 use quorate_aws::{self as aws, dynamodb::DynamoDb};
 use quorate_base::settings::diagnostic::Diagnostic;
 use quorate_client::failure::{Exit, Failure};
-use quorate_core::{Probe, RegionName, Service};
 use quorate_probe::networks::Networks;
 use quorate_probe::{self as probe, Client, probe_once};
+use quorate_rules::{Probe, RegionName, Service};
 use quorate_service_file::{self as service_file, starter::Starter};
 
 /// On their own machine, people may probe private addresses too.

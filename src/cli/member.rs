@@ -12,9 +12,9 @@ use quorate_client::failure::{Exit, Failure};
 use quorate_client::lease_holders::{Databases, LOOKUP_TIMEOUT};
 use quorate_client::output::{Screen, printable, table};
 use quorate_client::version::describe_version;
-use quorate_core::{Site, Version, is_host_and_port};
 use quorate_proto::rfc3339;
 use quorate_proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, MemberStatus};
+use quorate_rules::{Site, Version, is_host_and_port};
 
 /// What a person may do with a node that knows no members.
 const NO_MEMBERS: &str = "This node is in no cluster yet. `quoratectl member init` forms a new one. To join one that exists, the node needs an id \

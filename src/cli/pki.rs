@@ -14,8 +14,8 @@ use quorate_client::failure::{Exit, Failure};
 use quorate_client::lease_holders::{Databases, RevocationRisk};
 use quorate_client::output::{Screen, printable, table};
 use quorate_client::terminal::confirm_if_person;
-use quorate_core::ClusterId;
 use quorate_proto::{rfc3339, v1};
+use quorate_rules::ClusterId;
 
 /// From this long before its end, a CA that shortens a certificate is worth a warning.
 const CA_NOTICE: Duration = Duration::from_hours(365 * 24);

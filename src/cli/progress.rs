@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_core::human_duration;
+use quorate_rules::human_duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

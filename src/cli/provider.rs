@@ -9,9 +9,9 @@ use quorate_client::connect::{self, Admin, Kind, Session};
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::{Screen, ms, printable, table};
 use quorate_client::reports::check_providers;
-use quorate_core::{DomainName, Record, RecordType};
 use quorate_proto::v1::{self, Grant, ProviderFindings, ProviderStatus, SilentNode};
 use quorate_providers::kind::{PolicyOptions, least_privilege, names_with_policy};
+use quorate_rules::{DomainName, Record, RecordType};
 
 /// The commands.
 #[derive(Debug, Subcommand)]

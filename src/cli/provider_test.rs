@@ -11,10 +11,10 @@ use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, printable, table};
 use quorate_client::reports::{Step, final_report};
 use quorate_client::terminal::confirm;
-use quorate_core::{DomainName, millis};
 use quorate_proto::SCRATCH_LABEL;
 use quorate_proto::v1::test_provider_response::Message;
 use quorate_proto::v1::{self, Finding, ProviderTestReport};
+use quorate_rules::{DomainName, millis};
 
 /// Where to test.
 #[derive(Debug, Args)]

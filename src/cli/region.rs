@@ -6,8 +6,8 @@ use super::drain::{self, Target};
 use quorate_client::connect::{Admin, Kind, Session};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, table};
-use quorate_core::RegionName;
 use quorate_proto::v1::{self, RegionStatus};
+use quorate_rules::RegionName;
 
 #[derive(Debug, Subcommand)]
 #[command(

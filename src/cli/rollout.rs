@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, ms, printable, table};
-use quorate_core::{human_duration, millis};
 use quorate_proto::v1::{self, GuardResult, Phase, Rollout, RolloutStatus};
+use quorate_rules::{human_duration, millis};
 
 /// How often `--wait` asks for the status.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

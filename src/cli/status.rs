@@ -6,8 +6,9 @@ use super::{earlier_nodes, findings};
 use quorate_client::connect::{Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, count_services, ms, printable};
-use quorate_core::{Severity, abbreviate, join};
 use quorate_proto::v1::{self, GetStatusResponse, ServiceSummary, StatusFinding};
+use quorate_rules::{abbreviate, join};
+use quorate_telling::Severity;
 
 /// The screen that the answer must fit.
 const ROWS: usize = 30;

@@ -10,11 +10,11 @@ use super::{earlier_nodes, findings};
 use quorate_client::connect::{Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, ms, printable, table};
-use quorate_core::FindingKind;
 use quorate_proto::MAX_STATE_AGE;
 use quorate_proto::v1::{
     self, Phase, ReadInfo, RegionVerdict, RolloutStatus, ServiceVerdict, Verdict,
 };
+use quorate_telling::FindingKind;
 
 /// The commands.
 #[derive(Debug, Subcommand)]
@@ -221,7 +221,7 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
     // A freeze of all services and a drain are findings of the cluster, which a verdict does not carry.
     if found
         .iter()
-        .all(|finding| finding.kind != FindingKind::Frozen.word())
+        .all(|finding| finding.kind != FindingKind::FROZEN.word())
     {
         notes.extend(service.frozen.iter().map(|why| format!("frozen: {why}")));
     }

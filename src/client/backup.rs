@@ -8,6 +8,7 @@ use crate::failure::{Exit, Failure};
 use crate::files;
 use quorate_proto::v1;
 use quorate_raft::Backup;
+use quorate_telling::ClusterState;
 
 /// Creates the file. Returns its length and what it contains.
 pub async fn save(file: &Path, session: &Session) -> Result<(usize, Backup), Failure> {
@@ -25,7 +26,7 @@ pub async fn save(file: &Path, session: &Session) -> Result<(usize, Backup), Fai
         bytes.extend_from_slice(&part.data);
     }
     // A connection that broke leaves only a part.
-    let backup = Backup::decode(&bytes).map_err(|error| {
+    let backup = Backup::decode(&bytes, ClusterState::TYPE).map_err(|error| {
         Failure::new(
             Exit::Unreachable,
             format!("the backup did not arrive whole: {error}"),

@@ -24,7 +24,6 @@ use super::context::{self, Consistency, Context};
 use super::failure::{Attempt, Exit, Failure, UNKNOWN_OUTCOME_HINT, usage};
 use super::files::cannot;
 use quorate_base::tls::{ANY_NODE, cryptography, pem};
-use quorate_core::{human_duration, innermost, is_host_and_port};
 use quorate_proto::Reply;
 use quorate_proto::errors::{LEADER_ADDRESS, NOT_INITIALISED};
 use quorate_proto::v1;
@@ -32,6 +31,7 @@ use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::history_service_client::HistoryServiceClient;
 use quorate_proto::v1::verdict_service_client::VerdictServiceClient;
 use quorate_proto::v1::watchdog_service_client::WatchdogServiceClient;
+use quorate_rules::{human_duration, innermost, is_host_and_port};
 
 /// How long one node may take to answer.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);

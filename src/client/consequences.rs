@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use quorate_core::{human_duration, printable};
 use quorate_proto::v1::{ComingMove, Consequences, Hold};
+use quorate_rules::{human_duration, printable};
 
 /// One line for each hold, and one for all services that move alike.
 pub fn describe(consequences: &Consequences) -> String {

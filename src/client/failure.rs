@@ -11,10 +11,9 @@ use tonic_types::StatusExt;
 use super::output::{Output, printable};
 use quorate_base::settings::diagnostic::Problems;
 use quorate_base::tls::pki::PkiError;
-use quorate_core::Rule;
-use quorate_core::{printable_json, printable_lines};
 use quorate_proto::errors::Violation;
 use quorate_proto::errors::{self, LEADER, LEADER_ADDRESS, RULE};
+use quorate_rules::{Rule, printable_json, printable_lines};
 
 /// A change that a leader has logged without a quorum is made as soon as one answers, which may be much later.
 pub(super) const UNKNOWN_OUTCOME_HINT: &str = "it may still take effect, even when missing nodes return: once a quorum answers, read the state before you try again";

@@ -6,8 +6,8 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::connect::{Admin, Kind, Session, Watchdogs};
-use quorate_core::{ServiceState, State};
 use quorate_proto::v1;
+use quorate_rules::{ServiceState, State};
 use quorate_service_file as service_file;
 
 /// These commands also serve in emergencies, so a question for a warning must not hold them for long.

@@ -7,7 +7,7 @@ use clap::Args;
 use super::failure::{Exit, Failure, usage};
 use quorate_base::dns::nameservers::present::Lookup;
 use quorate_base::dns::wire::ServerAddress;
-use quorate_core::{DomainName, RecordType, RrSet};
+use quorate_rules::{DomainName, RecordType, RrSet};
 
 #[derive(Debug, Args)]
 pub struct LookupOptions {

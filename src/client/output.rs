@@ -10,9 +10,9 @@ use serde::Serialize;
 
 use super::consequences;
 use super::failure::{Exit, Failure};
-pub use quorate_core::printable;
-use quorate_core::{human_duration, printable_json, printable_lines};
 use quorate_proto::v1::Consequences;
+pub use quorate_rules::printable;
+use quorate_rules::{human_duration, printable_json, printable_lines};
 use quorate_service_file as service_file;
 use quorate_stored::upgrade::names::json::OutdatedKeys;
 

@@ -8,7 +8,7 @@ use dialoguer::Input;
 
 use super::failure::{Exit, Failure};
 use super::output::{Output, Screen};
-use quorate_core::printable_lines;
+use quorate_rules::printable_lines;
 
 /// Prints a result on stdout.
 pub fn say(text: impl Display) {

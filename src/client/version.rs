@@ -1,7 +1,7 @@
 //! The cluster version, for people.
 
-use quorate_core::printable;
 use quorate_proto::v1;
+use quorate_rules::printable;
 
 /// One sentence a line. Nodes of earlier releases say nothing.
 pub fn describe_version(version: Option<&v1::ClusterVersion>) -> String {

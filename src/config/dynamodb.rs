@@ -6,7 +6,7 @@ use quorate_aws::Settings;
 use quorate_aws::settings::aws;
 use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, Value};
-use quorate_core::FASTEST_HEARTBEAT;
+use quorate_rules::FASTEST_HEARTBEAT;
 
 /// The default of [`DynamodbSection::heartbeat`].
 pub const HEARTBEAT: Duration = Duration::from_secs(1);

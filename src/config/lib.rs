@@ -21,17 +21,18 @@ pub use dynamodb::DynamodbSection;
 pub use http_access::{HttpAccess, HttpTls};
 
 use quorate_actions::Definitions;
+use quorate_base::problem::Segment;
 use quorate_base::problem::{self, Problem, Warning};
 use quorate_base::runtime::telemetry::{LogFormat, LogSection};
 use quorate_base::secret::Environment;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::settings::{Document, MAX_BYTES, Table, Value, absolute};
 use quorate_base::{permissions, text_file, url};
-use quorate_core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use quorate_notify::Channel;
 use quorate_probe::access::{self, ProbeAccess};
 use quorate_probe::networks::{self, Networks};
 use quorate_providers::config::ProviderConfig;
+use quorate_rules::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use quorate_service_file::validate::ProbeDraft;
 use quorate_stored::recording::Retention;
 
@@ -121,6 +122,16 @@ pub enum ConfigError {
     Unreadable { path: PathBuf, error: io::Error },
     #[error(transparent)]
     Wrong(#[from] Problems),
+}
+
+impl ConfigError {
+    /// Whether a control is written correctly, and this node could not probe it.
+    pub fn refuses_a_control(&self) -> bool {
+        let Self::Wrong(problems) = self else {
+            return false;
+        };
+        problems.iter().any(|problem| matches!(problem.path.0.as_slice(), [Segment::Key(key), Segment::Index(_)] if key == "control"))
+    }
 }
 
 /// Loads a configuration file with its credentials. Also returns warnings.

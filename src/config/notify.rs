@@ -4,8 +4,8 @@ use quorate_base::secret::Environment;
 use quorate_base::settings::absolute;
 use quorate_base::settings::secret::{is_written, secret};
 use quorate_base::settings::{Table, Value};
-use quorate_core::Topic;
 use quorate_notify::{Channel, ChannelConfig, SecretUrl, Target};
+use quorate_telling::NoticeTopic;
 
 const TYPES: &str = "the types are slack, pagerduty, ntfy, email, webhook, exec and heartbeat";
 
@@ -78,10 +78,10 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ChannelCon
         let items = value.items("a list of topics");
         let topic = |item: &Value<'_, '_>| {
             item.read(|text| {
-                let is_known = Topic::WORDS.contains(&text);
+                let is_known = NoticeTopic::words().contains(&text);
                 is_known
                     .then(|| text.to_owned())
-                    .ok_or_else(|| format!("the topics are {}", Topic::WORDS.join(", ")))
+                    .ok_or_else(|| format!("the topics are {}", NoticeTopic::words().join(", ")))
             })
         };
         items.iter().filter_map(topic).collect()

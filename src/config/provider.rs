@@ -6,10 +6,10 @@ use std::time::Duration;
 use quorate_base::dns::wire::ServerAddress;
 use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, Value};
-use quorate_core::ProviderName;
 use quorate_providers::KINDS;
 use quorate_providers::budget::{Limit, Schedule};
 use quorate_providers::config::ProviderConfig;
+use quorate_rules::ProviderName;
 
 /// All valid providers.
 pub(super) fn all(

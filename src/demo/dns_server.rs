@@ -53,7 +53,7 @@ impl Zone {
     pub(super) fn of(record: &str, values: &[&str], fence: &str) -> Self {
         use hickory_proto::rr::rdata::{A, TXT};
         let mut zone = Self::default();
-        let fence_name = format!("{}.{record}", quorate_core::FENCE_LABEL);
+        let fence_name = format!("{}.{record}", quorate_rules::FENCE_LABEL);
         let records = values
             .iter()
             .map(|value| (record, RData::A(A(value.parse().unwrap()))));

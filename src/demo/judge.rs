@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use hickory_proto::{op::ResponseCode, rr::RecordType};
 
 use super::{dns_server::Update, output::SwitchLine};
-use quorate_core::{FENCE_LABEL, Fence, NodeId};
+use quorate_rules::{FENCE_LABEL, Fence, NodeId};
 
 /// What the demo set up.
 #[derive(Debug, Clone)]

@@ -20,11 +20,11 @@ use crate::node;
 use quorate_base::runtime::telemetry;
 use quorate_base::tls::{ANY_NODE, Identity, PeerTls, Role, pki};
 use quorate_config as config;
-use quorate_core::{ClusterId, NodeId};
 use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::verdict_service_client::VerdictServiceClient;
 use quorate_proto::v1::{ListMembersRequest, ListMembersResponse};
 use quorate_raft as raft;
+use quorate_rules::{ClusterId, NodeId};
 
 /// The cluster's id, which its fences carry.
 pub const CLUSTER: &str = "demo";

@@ -7,8 +7,8 @@ use clap::ValueEnum;
 use serde::Serialize;
 use serde_json::Value;
 
-use quorate_core::millis;
 use quorate_proto::v1;
+use quorate_rules::millis;
 
 /// How the demo prints events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -16,8 +16,8 @@ use super::output::{Kind, Output, Summary, SwitchLine};
 use super::region::{Health, Region};
 use super::verdicts::{VerdictWatch, print_changes};
 use quorate_base::dns::nameservers::{Answer, NameserverClient};
-use quorate_core::{NodeId, Record, millis};
 use quorate_proto::v1::{self, Consistency, RuleOutcome, SwitchStatus, Verdict};
+use quorate_rules::{NodeId, Record, millis};
 use quorate_service_file as service_file;
 
 /// The service that fails over.
@@ -661,7 +661,7 @@ impl Story {
 
     /// Asks the DNS server as any resolver does, and checks the answer.
     async fn check_dns(&mut self, (region, address): (&str, Ipv4Addr)) -> Result<()> {
-        let provider: quorate_core::ProviderName = PROVIDER.parse()?;
+        let provider: quorate_rules::ProviderName = PROVIDER.parse()?;
         let servers = [(provider.clone(), vec![self.dns.address().into()])];
         let record = Record {
             provider,

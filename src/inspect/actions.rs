@@ -9,8 +9,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use super::{InspectedServices, InspectionRequest, PROBE_MARGIN};
-use quorate_core::{ActionAnswer, ActionCall, ActionName, RuleOutcome};
 use quorate_leader::Actions;
+use quorate_rules::{ActionAnswer, ActionCall, ActionName, RuleOutcome};
 
 /// How many checks one drill, or the node's own round, runs at a time. Each may be a program that needs much memory.
 pub const CHECKS_AT_ONCE: usize = 4;

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use super::InspectionRequest;
-use quorate_core::{ProviderName, Record};
 use quorate_providers::budget::{Budget, Limit, Usage};
 use quorate_providers::inspect::Inspectors;
+use quorate_rules::{ProviderName, Record};
 
 /// Why a record was not inspected.
 pub(super) const NO_CALLS_LEFT: &str =

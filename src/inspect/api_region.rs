@@ -1,9 +1,9 @@
 //! Warns when a switch needs an API that runs in the very region that the switch must leave.
 
 use super::NodeFindings;
-use quorate_core::{Region, Service};
 use quorate_providers::kind::ApiRegion;
 use quorate_providers::{Finding, KINDS, Kind};
+use quorate_rules::{Region, Service};
 
 const SUBJECT: &str = "api-region";
 

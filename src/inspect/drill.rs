@@ -5,16 +5,17 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{NodeAnswer, NodeFindings, ProbeResult, RecordFindings, api_region, public_port};
-use quorate_core::{
-    Defect, Intent, NodeId, Opinion, RegionName, Rule, RuleOutcome, RuleResult, ServiceState, Site,
-    State, Tally, human_duration,
-};
 use quorate_providers::Finding;
+use quorate_rules::{
+    Intent, NodeId, Opinion, RegionName, Rule, RuleOutcome, RuleResult, ServiceState, Site, Tally,
+    human_duration,
+};
+use quorate_telling::{ClusterState, Defect};
 
 /// What is known when a switch is rehearsed.
 #[derive(Debug)]
 pub struct Rehearsal<'a> {
-    pub state: &'a State,
+    pub state: &'a ClusterState,
     /// The switch that would be proposed.
     pub intent: &'a Intent,
     /// The node that would execute it, as far as the answering node knows.
@@ -163,7 +164,8 @@ impl Rehearsal<'_> {
         {
             let next = self
                 .state
-                .next_move(service)
+                .sequencer(service)
+                .next_move()
                 .map(|next| format!(": {}", next.describe()))
                 .unwrap_or_default();
             return DrillFinding::of_cluster(Finding::fail(
@@ -210,13 +212,16 @@ impl Rehearsal<'_> {
         let Some(service) = self.state.services().get(&self.intent.service) else {
             return vec![];
         };
-        let votes = self.state.site_votes(service, to);
-        let placement = self.state.placement_on(service, to, &self.intent.cause);
+        let votes = self.state.health(service).site_votes(to);
+        let placement = self
+            .state
+            .placer(service)
+            .placement_on(to, &self.intent.cause);
         let mut findings = vec![];
         let listed = service
             .config()
             .region(to)
-            .map(quorate_core::Region::listed_probes);
+            .map(quorate_rules::Region::listed_probes);
         let mut reaching: BTreeMap<&Site, bool> = BTreeMap::new();
         for (answer, found) in self.found() {
             let opinions = found.probes.iter().map(|probe| {
@@ -254,7 +259,7 @@ impl Rehearsal<'_> {
                     .informational(),
             );
         }
-        let Tally { sites, needed, .. } = self.state.tally(service, to);
+        let Tally { sites, needed, .. } = self.state.health(service).tally(to);
         let reached = reaching.values().filter(|reaches| **reaches).count();
         let detail = format!("{reached} of {sites} sites reach {to} now, {needed} needed");
         let hint = "too few sites reach the region: repair it, or drill another with --to";

@@ -3,8 +3,8 @@
 use super::NodeAnswer;
 use super::actions::ActionResult;
 use super::drill::{DrillFinding, Rehearsal};
-use quorate_core::{Promotion, RegionName, RuleOutcome, Service, ServiceState, human_duration};
 use quorate_providers::Finding;
+use quorate_rules::{Promotion, RegionName, RuleOutcome, Service, ServiceState, human_duration};
 
 const ACTION: &str = "action";
 const APPROVAL: &str = "approval";

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
-use quorate_core::{Probe, RegionName, human_duration};
 use quorate_probe::{Client, probe_once};
+use quorate_rules::{Probe, RegionName, human_duration};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeResult {

@@ -35,10 +35,6 @@ pub use self::bursts::Bursts;
 pub use self::fresh_probe::ProbeResult;
 pub use self::tables::TABLE as TABLE_SUBJECT;
 use quorate_aws::dynamodb::Tables;
-use quorate_core::{
-    ActionName, ClusterId, Epoch, Fence, NameserverLine, NodeId, Probe, ProviderName, Record,
-    Region, RegionName, RrSet, RuleOutcome, ServiceName, ServiceState, Site, State, Table,
-};
 use quorate_leader::Nameservers;
 use quorate_leader::plan::fence_conflict;
 use quorate_notify::Channel;
@@ -46,6 +42,11 @@ use quorate_probe as probe;
 use quorate_providers::budget::Limit;
 use quorate_providers::inspect::{Inspector, Inspectors, subject};
 use quorate_providers::{FenceReading, Finding, Grade, Grant, Reading};
+use quorate_rules::{
+    ActionName, ClusterId, Epoch, Fence, NameserverLine, NodeId, Probe, ProviderName, Record,
+    Region, RegionName, RrSet, RuleOutcome, ServiceName, ServiceState, Site, Table,
+};
+use quorate_telling::ClusterState;
 
 /// How long the inspection of one record may take.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(15);
@@ -280,7 +281,7 @@ pub struct InspectedServices {
 
 impl InspectedServices {
     #[must_use]
-    pub fn of(state: &State, request: &InspectionRequest) -> Self {
+    pub fn of(state: &ClusterState, request: &InspectionRequest) -> Self {
         let requested: Vec<_> = match &request.service {
             Some(name) => state.services().get(name).into_iter().collect(),
             None => state.services().values().collect(),

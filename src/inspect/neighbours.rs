@@ -6,9 +6,9 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::InspectContext;
-use quorate_core::{Record, RecordType, RrSet, Service};
 use quorate_providers::Finding;
 use quorate_providers::inspect::Inspector;
+use quorate_rules::{Record, RecordType, RrSet, Service};
 
 /// The subject of the finding on a record that a switch leaves behind.
 const UNMOVED: &str = "unmoved";

@@ -1,12 +1,12 @@
 //! Inspects one record: compares it with the state, and says what a switch would write.
 
 use super::{ServiceState, neighbours, subject};
-use quorate_core::{
-    Cause, ClusterId, DriftPolicy, Fence, HighTtl, Record, RecordValue, RegionName, RrSet, clip,
-};
 use quorate_leader::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
 use quorate_providers::inspect::Inspector;
 use quorate_providers::{FenceReading, Finding, Grade, Reading};
+use quorate_rules::{
+    Cause, ClusterId, DriftPolicy, Fence, HighTtl, Record, RecordValue, RegionName, RrSet, clip,
+};
 
 /// What to do about a fence that is not this cluster's.
 const NOT_OURS: &str = "see `fence`: no switch overwrites it, not even one that an operator starts";

@@ -15,9 +15,9 @@ use super::{InspectedServices, RecordFindings};
 use quorate_aws::dynamodb::status::explain_status;
 use quorate_aws::dynamodb::{Description, HeartbeatKey, Tables};
 use quorate_aws::{AwsError, CLOCK_LIMIT, SET_THE_CLOCK};
-use quorate_core::{Check, ClusterId, Scalar, Table};
 use quorate_providers::inspect::subject;
 use quorate_providers::{Finding, Grant};
+use quorate_rules::{Check, ClusterId, Scalar, Table};
 
 /// What the findings about a table itself are called.
 pub const TABLE: &str = "table";

@@ -10,16 +10,16 @@ use super::drill::{DrillFinding, Rehearsal, conclusion};
 use super::*;
 use quorate_aws::dynamodb::DynamoDb;
 use quorate_aws::{Access, Settings};
-use quorate_core::Outcome::Fail;
-use quorate_core::fixtures::{Cluster, service};
-use quorate_core::{
-    Action, Check, Epoch, Fence, Freeze, RecordValue, RuleOutcome, Target, TcpCheck,
-};
 use quorate_probe::networks::Networks;
 use quorate_providers::inspect::read_only;
 use quorate_providers::{
     ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt,
 };
+use quorate_rules::Outcome::Fail;
+use quorate_rules::{
+    Action, Check, Epoch, Fence, Freeze, RecordValue, RuleOutcome, Target, TcpCheck,
+};
+use quorate_telling::fixtures::{Cluster, service};
 
 /// Counts its calls.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl Provider for CountingProvider {
 
     async fn read(&self, record: &Record) -> Result<Reading, ProviderError> {
         // An inspection also looks for an IPv6 address beside the record.
-        if record.rtype == quorate_core::RecordType::Aaaa {
+        if record.rtype == quorate_rules::RecordType::Aaaa {
             return Ok(Reading {
                 rrset: None,
                 fence: FenceReading::Absent,
@@ -367,10 +367,10 @@ async fn the_record_is_compared_with_the_state() {
 #[tokio::test]
 async fn an_earlier_ttl_counts_until_it_has_run_out() {
     let mut world = World::new(Grade::A, 1);
-    let version = quorate_core::ClusterVersion::proposed();
+    let version = quorate_rules::ClusterVersion::proposed();
     world
         .cluster
-        .apply(quorate_core::Action::RaiseVersion(version));
+        .apply(quorate_rules::Action::RaiseVersion(version));
     for ttl in [3_600, 60] {
         let mut app = world.cluster.service("app").config().clone();
         app.records[0].ttl = ttl;
@@ -624,7 +624,7 @@ async fn nobody_is_promised_a_load_balancer() {
     let world = World::new(Grade::C, 1);
     world.provider.record.lock().unwrap().rrset = None;
     let mut pool = service("app", &["west", "east"]).records[0].clone();
-    pool.rtype = quorate_core::RecordType::Pool;
+    pool.rtype = quorate_rules::RecordType::Pool;
     let inspector = world.context.providers.get(&pool.provider).unwrap();
     let findings = record::inspect(&inspector, &world.context.cluster, None, &pool, None, 0).await;
     let found = findings

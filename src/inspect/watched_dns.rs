@@ -1,9 +1,14 @@
 //! What a drill says about the names of a service without records. It rests on the nodes' last reports.
 
-use quorate_core::{DnsOpinion, ServiceState, State};
 use quorate_providers::inspect::Finding;
+use quorate_rules::{DnsOpinion, ServiceState};
+use quorate_telling::ClusterState;
 
-pub(crate) fn finding(subject: &'static str, state: &State, service: &ServiceState) -> Finding {
+pub(crate) fn finding(
+    subject: &'static str,
+    state: &ClusterState,
+    service: &ServiceState,
+) -> Finding {
     const LOOK_AT_PROVIDER: &str = "look at the provider's log and health checks, and compare its records with `quoratectl service health-checks`";
     if service.config().dns.is_none() {
         return Finding::unknown(

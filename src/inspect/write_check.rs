@@ -3,9 +3,9 @@
 use tokio::time::timeout;
 
 use super::{InspectContext, RECORD_TIMEOUT};
-use quorate_core::{Record, RegionName, RrSet, RuleOutcome, ServiceName, clean};
 use quorate_providers::inspect::Inspector;
 use quorate_providers::{Finding, subject};
+use quorate_rules::{Record, RegionName, RrSet, RuleOutcome, ServiceName, clean};
 
 /// Why it could not.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -21,8 +21,8 @@ use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
 use quorate_client::version::describe_version;
-use quorate_core::NodeId;
 use quorate_proto::v1::ListMembersResponse;
+use quorate_rules::NodeId;
 
 #[derive(Debug, Args)]
 #[command(

@@ -25,10 +25,10 @@ use quorate_client::output::{Screen, table};
 use quorate_client::reports::check_providers;
 use quorate_client::{files, terminal};
 use quorate_config as config;
-use quorate_core::{ClusterId, DomainName, RecordType};
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
 use quorate_providers::subject;
+use quorate_rules::{ClusterId, DomainName, RecordType};
 
 #[derive(Debug, Args)]
 #[command(
@@ -286,8 +286,8 @@ fn check_settings(inventory: &Inventory, shared: &Shared) -> Result<(), Failure>
         config::load(&place("node.toml")).map_err(|error| {
             let why = node_file::explain(&error).replace("\n  ", "; ");
             let failure = Failure::new(Exit::Invalid, format!("nothing was changed: {why}"));
-            if why.contains("`allow` of [probes]") {
-                failure.hint("add --allow with that address's network")
+            if error.refuses_a_control() {
+                failure.hint("for a private address, add --allow with its network")
             } else {
                 failure
             }

@@ -16,7 +16,7 @@ use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::files::cannot;
 use quorate_client::lease_holders::Databases;
 use quorate_client::output::{Screen, table};
-use quorate_core::{ClusterId, NodeId, Site};
+use quorate_rules::{ClusterId, NodeId, Site};
 
 #[derive(Debug, Args)]
 #[command(

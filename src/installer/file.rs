@@ -16,7 +16,7 @@ use quorate_base::settings::{Document, Table};
 use quorate_base::url;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::files::{expand_home, read_text};
-use quorate_core::{ClusterId, Site};
+use quorate_rules::{ClusterId, Site};
 
 pub(super) const NAME: &str = "cluster.toml";
 /// The tables of the node file.

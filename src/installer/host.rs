@@ -16,8 +16,8 @@ use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::files::cannot;
 use quorate_client::output::Screen;
 use quorate_config::{self as config, NodeSection};
-use quorate_core::{NodeId, Site};
 use quorate_proto::errors::Violation;
+use quorate_rules::{NodeId, Site};
 
 const SCRIPT: &str = include_str!("host.sh");
 /// Where a node has its settings, and its store.

@@ -16,8 +16,8 @@ use quorate_base::tls::{Identity, Role, pem, pki};
 use quorate_client::context::Context;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::files::{self, cannot, read_text};
-use quorate_core::{ClusterId, NodeId, Site};
 use quorate_proto::v1;
+use quorate_rules::{ClusterId, NodeId, Site};
 
 const FILE: &str = "hosts.json";
 /// How long the certificates of nodes and of the first admin are valid.

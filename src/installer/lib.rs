@@ -41,7 +41,7 @@ use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::{Output, Screen};
 use quorate_client::terminal::confirm;
-use quorate_core::{Site, printable_lines};
+use quorate_rules::{Site, printable_lines};
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -11,8 +11,8 @@ use quorate_client::connect::{Admin, Kind, Session};
 use quorate_client::context::Context;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_core::NodeId;
 use quorate_proto::v1::{self, ListMembersResponse, Member, MemberRole};
+use quorate_rules::NodeId;
 
 /// How long one node may take to answer.
 const ANSWER: Duration = Duration::from_secs(5);

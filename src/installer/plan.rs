@@ -6,7 +6,7 @@ use super::host::{ETC, Found};
 use super::settings::{Key, Settings};
 use super::sums;
 use super::wanted::Wanted;
-use quorate_core::Service;
+use quorate_rules::Service;
 
 /// What happens to a node.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -9,8 +9,8 @@ use super::inventory::Node;
 use crate::reach;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_core::{human_duration, millis};
 use quorate_proto::errors::Violation;
+use quorate_rules::{human_duration, millis};
 
 /// The shortest `round_trip` that is set, in ms. Below it, disks and busy machines take longer than the network.
 const SHORTEST_MS: u64 = 50;

@@ -15,7 +15,7 @@ use super::sums::{self, Sums};
 use quorate_client::failure::{Failure, usage};
 use quorate_client::files::cannot;
 use quorate_client::output::Screen;
-use quorate_core::excerpt;
+use quorate_rules::excerpt;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Without dpkg, as on macOS, `ar` opens the package.

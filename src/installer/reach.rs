@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use quorate_core::human_duration;
+use quorate_rules::human_duration;
 
 /// How many connections are timed.
 const SAMPLES: usize = 5;

@@ -11,7 +11,7 @@ use super::sums;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::files::{cannot, read_text};
 use quorate_client::output::Screen;
-use quorate_core::excerpt;
+use quorate_rules::excerpt;
 
 const SUMS: &str = "SHA256SUMS";
 const LOCAL_FILES: &str =

@@ -21,8 +21,8 @@ use quorate_client::context::Context;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::lease_holders::Databases;
 use quorate_client::output::Screen;
-use quorate_core::{NodeId, Site};
 use quorate_proto::v1::{self, ListMembersResponse, MemberRole};
+use quorate_rules::{NodeId, Site};
 
 /// How long the new node may take to get the cluster's state.
 const CATCH_UP: Duration = Duration::from_mins(5);

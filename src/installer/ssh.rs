@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
 
-use quorate_core::excerpt;
+use quorate_rules::excerpt;
 
 /// What the first command prints before the user's id. A login script may print more.
 const GREETING: &str = "quorate-user";

@@ -16,8 +16,8 @@ use super::{machines, require_distinct};
 use crate::setup::node_file::with_port;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::Screen;
-use quorate_core::NodeId;
 use quorate_proto::v1::{ListMembersResponse, MemberRole};
+use quorate_rules::NodeId;
 
 /// The node of each machine: the member at its site, or a new one.
 pub(super) async fn nodes(

@@ -17,8 +17,8 @@ use quorate_client::failure::{Exit, Failure};
 use quorate_client::lease_holders::Databases;
 use quorate_client::output::{Screen, table};
 use quorate_client::version::describe_version;
-use quorate_core::NodeId;
 use quorate_proto::v1::{ClusterVersion, Member};
+use quorate_rules::NodeId;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  quoratectl cluster upgrade\n  \

@@ -14,7 +14,7 @@ use quorate_base::problem::{self, Problem};
 use quorate_base::text_file;
 use quorate_client::files::expand_home;
 use quorate_config as config;
-use quorate_core::NodeId;
+use quorate_rules::NodeId;
 
 /// The largest files that are copied, in bytes.
 const TEXT_LIMIT: u64 = 1 << 20;

@@ -6,7 +6,7 @@
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use quorate_core::Action;
+use quorate_rules::Action;
 
 /// How many entries of the services' loops wait for their commit at a time. So many share a sync and a round trip.
 pub(super) const LOOP_ENTRIES_AT_ONCE: usize = 128;

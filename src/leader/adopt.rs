@@ -10,11 +10,12 @@ use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
 use super::write::{Obstacle, TEXT_LIMIT};
 use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
-use quorate_core::{
-    Action, Cause, Epoch, Intent, Record, Response, RrSet, ServiceName, ServiceState, State, clip,
-};
 use quorate_providers::budget::Lane;
 use quorate_providers::{FenceReading, Reading};
+use quorate_rules::{
+    Action, Cause, Epoch, Intent, Record, Response, RrSet, ServiceName, ServiceState, clip,
+};
+use quorate_telling::ClusterState;
 
 /// After so many rounds without an adoption, the pause between two doubles.
 const QUICK_ROUNDS: u32 = 3;
@@ -88,7 +89,7 @@ impl<L: Log> Leader<L> {
         };
 
         // A person's switch or a new file must not wait for a slow answer, or get one that was meant for the old file.
-        let has_changed = |state: &State| {
+        let has_changed = |state: &ClusterState| {
             let now = state.services().get(name);
             now.is_none_or(|now| now.revision() != service.revision() || !is_adopting(now))
         };
@@ -108,7 +109,9 @@ impl<L: Log> Leader<L> {
         };
         let answers = found.answers();
         // Version 0 would add the servers that no probe tests.
-        let knows_parts = self.log.with_state(State::places_targets);
+        let knows_parts = self
+            .log
+            .with_state(|state| state.version().number.places_targets());
         let placement = found.placement().filter(|it| {
             knows_parts || it.dropped.is_empty() || service.answered_placement(&answers).is_some()
         });

@@ -1,7 +1,7 @@
 //! Which placement to adopt, given what was read: pure, as [`plan`](crate::plan) is.
 
-use quorate_core::{ClusterId, Epoch, Placement, Record, RrSet, ServiceState};
 use quorate_providers::{FenceReading, Reading};
+use quorate_rules::{ClusterId, Epoch, Placement, Record, RrSet, ServiceState};
 
 pub(super) struct Found<'a> {
     pub service: &'a ServiceState,

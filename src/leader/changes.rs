@@ -6,7 +6,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 use super::{Leader, Log};
-use quorate_core::{ServiceName, State};
+use quorate_rules::ServiceName;
+use quorate_telling::ClusterState;
 
 /// For each service that a task waits for: a channel that the dispatcher closes at the next change.
 #[derive(Default)]
@@ -31,7 +32,7 @@ impl<L: Log> Leader<L> {
     pub(super) async fn wait_for_service(
         &self,
         name: &ServiceName,
-        is_reached: impl Fn(&State) -> bool,
+        is_reached: impl Fn(&ClusterState) -> bool,
     ) {
         while !self.log.with_state(&is_reached) {
             let mut next_change = self.changes.subscribe(name);

@@ -19,11 +19,12 @@ use super::tenure::WriteOutcomes;
 use super::turns::WriteTurn;
 use super::write::{Interruption, Obstacle, Order};
 use super::{Leader, Log, UNCONFIRMED_PAUSE, telemetry};
-use quorate_core::{
-    Action, DomainName, Epoch, Fence, NameserverLine, Progress, ProviderName, Record, RecordReport,
-    Response, RrSet, Sabotage, ServiceName, ServiceState, State, Switch, human_duration,
-};
 use quorate_providers::budget::Lane;
+use quorate_rules::{
+    Action, DomainName, Epoch, Fence, NameserverLine, Progress, ProviderName, Record, RecordReport,
+    Response, RrSet, Sabotage, ServiceName, ServiceState, Switch, human_duration,
+};
+use quorate_telling::describe_switch;
 
 /// The first pause after a write has failed, and the longest.
 const WRITE_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(15));
@@ -259,7 +260,7 @@ impl<L: Log> Leader<L> {
                 } else {
                     "continuing "
                 };
-                info!(service = %name, epoch = %open.epoch, "{continuing}{}", open.describe(name));
+                info!(service = %name, epoch = %open.epoch, "{continuing}{}", describe_switch(open, name));
             }
         });
     }
@@ -403,7 +404,9 @@ impl<L: Log> Leader<L> {
         self.report_records(assignment, reports).await?;
 
         if has_change {
-            let answer = self.with_service(name, State::answer_outside_change);
+            let answer = self.with_service(name, |state, service| {
+                state.planner(service).answer_outside_change()
+            });
             if let Some(Ok(intent)) = answer.flatten() {
                 Box::pin(self.propose_decision(intent)).await?;
             }

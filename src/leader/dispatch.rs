@@ -11,7 +11,7 @@ use tracing::warn;
 use super::delivery::Place;
 use super::pace::{Pace, time_between_passes, time_between_sweeps};
 use super::{Leader, Log};
-use quorate_core::{
+use quorate_rules::{
     ActionName, GuardName, Record, RegionName, Sabotage, ServiceName, ServiceState, Services,
 };
 

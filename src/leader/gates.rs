@@ -3,7 +3,8 @@
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Leader, Log};
-use quorate_core::{Action, ActionName, GateSample, RegionName, ServiceName, State};
+use quorate_rules::{Action, ActionName, GateSample, RegionName, ServiceName};
+use quorate_telling::ClusterState;
 
 impl<L: Log> Leader<L> {
     /// The loop of one gate and region. It ends when the service file lacks one of them.
@@ -13,7 +14,7 @@ impl<L: Log> Leader<L> {
         action: &ActionName,
         to: &RegionName,
     ) {
-        let assignment = |state: &State| {
+        let assignment = |state: &ClusterState| {
             let service = state.services().get(name)?;
             service.config().region(to)?;
             let gate = service

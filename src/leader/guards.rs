@@ -4,10 +4,11 @@ use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Leader, LeadershipLost, Log};
-use quorate_core::{
+use quorate_rules::{
     Action, Guard, GuardName, GuardResult, Region, Rollout, RolloutChange, ServiceName,
-    ServiceState, State,
+    ServiceState,
 };
+use quorate_telling::ClusterState;
 
 /// Runs the check of a guard.
 pub trait Guards: Send + Sync {
@@ -52,7 +53,7 @@ impl<L: Log> Leader<L> {
             {
                 break;
             }
-            let is_new = |state: &State| {
+            let is_new = |state: &ClusterState| {
                 rolling(state, name).is_none_or(|(_, rollout)| rollout.since != since)
             };
             tokio::select! {
@@ -63,7 +64,10 @@ impl<L: Log> Leader<L> {
     }
 }
 
-fn rolling<'s>(state: &'s State, name: &ServiceName) -> Option<(&'s ServiceState, &'s Rollout)> {
+fn rolling<'s>(
+    state: &'s ClusterState,
+    name: &ServiceName,
+) -> Option<(&'s ServiceState, &'s Rollout)> {
     let service = state.services().get(name)?;
     Some((service, service.running_rollout()?))
 }

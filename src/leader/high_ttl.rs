@@ -6,10 +6,8 @@ use tracing::warn;
 
 use super::write::{Interruption, Order};
 use super::{Leader, Log, NameserverReply};
-use quorate_core::{
-    Action, HighTtl, NameserverLine, RecordReport, Response, RrSet, Sabotage, State,
-};
 use quorate_providers::Reading;
+use quorate_rules::{Action, HighTtl, NameserverLine, RecordReport, Response, RrSet, Sabotage};
 
 /// Time for a last round of questions before a record counts as late.
 const LAST_ROUND: Duration = Duration::from_secs(5);
@@ -101,7 +99,8 @@ impl<L: Log> Leader<L> {
             let Some(open) = service.open() else {
                 return false;
             };
-            let is_new_ttl = state.dates_outages() && ttl > state.resolver_seconds(service);
+            let is_new_ttl =
+                state.version().number.dates_outages() && ttl > state.resolver_seconds(service);
 
             // If no nameserver takes the written TTL in time, the provider does not publish it.
             let limit = service.config().policy.publication_limit();
@@ -118,7 +117,9 @@ impl<L: Log> Leader<L> {
         let ttl = ttl.if_higher();
         let known = self.known_high_ttl(order);
         if ttl == known
-            || !self.log.with_state(State::logs_high_ttls)
+            || !self
+                .log
+                .with_state(|state| state.version().number.logs_high_ttls())
             || Sabotage::HideHighTtl.active()
         {
             return Ok(());

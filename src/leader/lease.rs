@@ -21,7 +21,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Leader, LeadershipLost, Lease, Log, plan::may_act};
-use quorate_core::Sabotage;
+use quorate_rules::Sabotage;
 
 /// How often the leader asks the quorum during a write.
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(100);

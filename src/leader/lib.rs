@@ -64,11 +64,12 @@ pub use verdict_log::{VerdictChange, VerdictLog};
 
 use quorate_aws::dynamodb::Tables;
 use quorate_base::runtime::WallClock;
-use quorate_core::{
-    Action, ClusterId, Command, DnsRound, LogTime, NameserverLine, Position, Record, Response,
-    RrSet, Sabotage, ServiceName, ServiceState, Services, State, WatchedDns, millis,
-};
 use quorate_providers::Providers;
+use quorate_rules::{
+    Action, ClusterId, Command, DnsRound, LogTime, NameserverLine, Position, Record, Response,
+    RrSet, Sabotage, ServiceName, ServiceState, Services, WatchedDns, millis,
+};
+use quorate_telling::ClusterState;
 
 /// The pause after no quorum confirmed the leader.
 const UNCONFIRMED_PAUSE: Duration = Duration::from_millis(200);
@@ -90,7 +91,7 @@ pub struct Lease {
 /// What a leader needs from consensus.
 pub trait Log: Send + Sync + 'static {
     /// Reads the applied state.
-    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R;
+    fn with_state<R>(&self, read: impl FnOnce(&ClusterState) -> R) -> R;
 
     /// Changes whenever an entry was applied.
     fn applied(&self) -> watch::Receiver<Position>;
@@ -204,7 +205,7 @@ impl<L: Log> Leader<L> {
             () = cancel.cancelled() => return,
         };
         // A provisional state belongs to an earlier release, and only that release may act on it.
-        if !confirmed || log.with_state(State::is_provisional) {
+        if !confirmed || log.with_state(|state| state.is_provisional()) {
             return;
         }
         tenure.take_if(|earlier| earlier.term != term);
@@ -289,7 +290,7 @@ impl<L: Log> Leader<L> {
     fn with_service<R>(
         &self,
         name: &ServiceName,
-        read: impl FnOnce(&State, &ServiceState) -> R,
+        read: impl FnOnce(&ClusterState, &ServiceState) -> R,
     ) -> Option<R> {
         self.log
             .with_state(|state| Some(read(state, state.services().get(name)?)))
@@ -305,7 +306,7 @@ impl<L: Log> Leader<L> {
     }
 
     /// Every entry wakes the caller. Where the condition is about one service, use [`Self::wait_for_service`].
-    async fn wait_for_state(&self, is_reached: impl Fn(&State) -> bool) {
+    async fn wait_for_state(&self, is_reached: impl Fn(&ClusterState) -> bool) {
         let mut applied = self.log.applied();
         while !self.log.with_state(&is_reached) {
             if applied.changed().await.is_err() {

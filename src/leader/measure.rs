@@ -6,8 +6,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{Leader, LeadershipLost, Log};
 use quorate_aws::dynamodb::lag_monitor::{HeartbeatAuthor, LagMonitor, ReplicationLink};
-use quorate_core::{
-    Action, LogTime, LoggedSample, RegionName, ReplicationSample, ServiceName, Services, State,
+use quorate_rules::{
+    Action, LogTime, LoggedSample, RegionName, ReplicationSample, ServiceName, Services,
 };
 
 /// The interval between two readings of the meters.
@@ -49,7 +49,9 @@ impl<L: Log> Leader<L> {
             }
 
             let mut samples = vec![];
-            let is_dated_by_log = self.log.with_state(State::dates_heartbeats);
+            let is_dated_by_log = self
+                .log
+                .with_state(|state| state.version().number.dates_heartbeats());
             for Candidate {
                 service,
                 region,
@@ -114,7 +116,10 @@ impl<L: Log> Leader<L> {
         if term == self.term() {
             return Some(failing);
         }
-        if self.log.with_state(State::dates_heartbeats) {
+        if self
+            .log
+            .with_state(|state| state.version().number.dates_heartbeats())
+        {
             // The log keeps the earlier date.
             return Some(self.tenure.now());
         }

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use crate::Nameservers;
 use quorate_base::dns::nameservers::{Answer, NameserverAnswer, NameserverClient};
-use quorate_core::{DnsRound, NameserverLine, Record, RrSet, WatchedDns};
+use quorate_rules::{DnsRound, NameserverLine, Record, RrSet, WatchedDns};
 
 /// One nameserver's answer for one record.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::turns::Turn;
 use super::{Leader, Log};
-use quorate_core::{Cause, Departure, Epoch, Phase, ServiceName, ServiceState, Verdict};
 use quorate_providers::Grade;
 use quorate_providers::budget::Ticket;
+use quorate_rules::{Cause, Departure, Epoch, Phase, ServiceName, ServiceState, Verdict};
 
 /// How often the leader reads the records of a service that it has not adopted yet.
 pub(super) const ADOPTION_INTERVAL: Duration = Duration::from_secs(2);

@@ -1,10 +1,10 @@
 //! What to do about one record, given what was read: pure, so that every case is a line in a table.
 
 use super::Lease;
-use quorate_core::{
+use quorate_providers::{ConditionalWrite, FenceReading, Reading};
+use quorate_rules::{
     ClusterId, Epoch, Fence, Record, RecordDelivery, RrSet, Sabotage, ServiceState, clip,
 };
-use quorate_providers::{ConditionalWrite, FenceReading, Reading};
 
 /// Whether the leader of `term` may act: only after a quorum confirmed it as the leader of exactly this term.
 pub fn may_act(term: u64, confirmed: Option<Lease>) -> bool {
@@ -147,7 +147,7 @@ pub fn decide_write(desired: DesiredRecord<'_>, found: Reading) -> WriteDecision
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::RecordValue;
+    use quorate_rules::RecordValue;
 
     fn rrset(last: u8) -> RrSet {
         RrSet {
@@ -169,7 +169,7 @@ mod tests {
             provider: "main".parse().unwrap(),
             zone: "example.com".parse().unwrap(),
             name: "app.example.com".parse().unwrap(),
-            rtype: quorate_core::RecordType::A,
+            rtype: quorate_rules::RecordType::A,
             ttl: 60,
         };
         let (ours, old, new) = (

@@ -13,9 +13,10 @@ use tracing::{info, warn};
 use super::pace::{FEW_SERVICES, is_planned, time_between_passes, time_between_sweeps};
 use super::{Leader, LeadershipLost, Log};
 use quorate_base::runtime::aside_now;
-use quorate_core::{
-    Action, Intent, Response, RolloutChange, Sabotage, ServiceName, ServiceState, Services, State,
+use quorate_rules::{
+    Action, Intent, Response, RolloutChange, Sabotage, ServiceName, ServiceState, Services,
 };
+use quorate_telling::{ClusterState, describe_switch};
 
 /// How many decisions wait for their commit at a time. Reports and confirmations queue behind them, and have a timeout.
 const PROPOSALS_AT_ONCE: usize = 256;
@@ -34,7 +35,11 @@ struct Due {
 
 impl Due {
     /// Leaves out the switches of the services that are as in `unchanged`, except the first that were `postponed`.
-    fn find(state: &State, unchanged: Option<&Services>, mut postponed: Vec<ServiceName>) -> Self {
+    fn find(
+        state: &ClusterState,
+        unchanged: Option<&Services>,
+        mut postponed: Vec<ServiceName>,
+    ) -> Self {
         let all = state.services();
         let (services, mut intents): (Vec<_>, _) = match unchanged {
             None => {
@@ -45,7 +50,7 @@ impl Due {
                 let mut names = BTreeSet::from_iter(all.changed_since(earlier));
                 names.extend(postponed.drain(..postponed.len().min(PLANNED_IN_A_PASS)));
                 let changed = names.iter().filter_map(|name| all.get(name));
-                let due = changed.clone().filter_map(|it| state.due_for(it));
+                let due = changed.clone().filter_map(|it| state.planner(it).due_for());
                 (changed.collect(), due.collect())
             }
         };
@@ -62,7 +67,9 @@ impl Due {
         intents.extend(planned.by_ref().take(PLANNED_IN_A_PASS));
         postponed.extend(planned.map(|intent| intent.service));
 
-        let withdrawals = services.iter().filter_map(|it| state.withdrawal(it));
+        let withdrawals = services
+            .iter()
+            .filter_map(|it| state.planner(it).withdrawal());
         Self {
             withdrawable: withdrawals.map(|intent| intent.service).collect(),
             intents,
@@ -82,7 +89,7 @@ impl<L: Log> Leader<L> {
         loop {
             applied.mark_unchanged();
             let began = Instant::now();
-            let state = self.log.with_state(State::clone);
+            let state = self.log.with_state(ClusterState::clone);
             let earlier = std::mem::replace(&mut seen, state.services().clone());
             let is_sweep = began >= next_sweep;
             if is_sweep {
@@ -146,10 +153,10 @@ impl<L: Log> Leader<L> {
     /// The withdrawal of a decision whose reason is gone, if this leader made it and has sent nothing (invariant 14).
     pub(super) fn unsent_withdrawal(
         &self,
-        state: &State,
+        state: &ClusterState,
         service: &ServiceState,
     ) -> Option<Intent> {
-        let withdrawal = state.withdrawal(service)?;
+        let withdrawal = state.planner(service).withdrawal()?;
         let open = service.open()?;
         let outcomes = self.tenure.writes(&withdrawal.service, open.epoch);
         (self.tenure.has_authorised(open) && outcomes.nothing_sent()).then_some(withdrawal)
@@ -173,7 +180,7 @@ impl<L: Log> Leader<L> {
                 && last.simulated
                 && last.epoch == *epoch
             {
-                warn!(%service, %epoch, "{}", last.describe(service));
+                warn!(%service, %epoch, "{}", describe_switch(last, service));
             }
         });
         Ok(response)
@@ -195,7 +202,7 @@ where
 }
 
 /// The entries that are due beside the decisions.
-fn due_entries(state: &State) -> Vec<Action> {
+fn due_entries(state: &ClusterState) -> Vec<Action> {
     let mut entries = vec![];
     for (service, epoch) in state.unbegun_lease_waits() {
         entries.push(Action::BeginLeaseWait { service, epoch });

@@ -5,7 +5,7 @@ use futures::future::try_join_all;
 use super::delivery::{AssignedRecord, Assignment};
 use super::write::Interruption;
 use super::{Leader, Log, NameserverReply};
-use quorate_core::{Record, RecordReport, RrSet, Sabotage, ServiceName, ServiceState};
+use quorate_rules::{Record, RecordReport, RrSet, Sabotage, ServiceName, ServiceState};
 
 impl<L: Log> Leader<L> {
     /// One round of questions about these records. The state says what follows from the answers.

@@ -6,10 +6,10 @@ use super::high_ttl::with_higher_ttl;
 use super::plan::{fence_conflict, may_replace};
 use super::write::{Interruption, Obstacle, Order, TEXT_LIMIT, corrects_drift};
 use super::{Leader, Log};
-use quorate_core::{
+use quorate_providers::{Configured, FenceReading, Grade, Reading};
+use quorate_rules::{
     Fence, OutsideChange, Record, RecordReport, RrSet, Sabotage, ServiceState, clip,
 };
-use quorate_providers::{Configured, FenceReading, Grade, Reading};
 
 impl<L: Log> Leader<L> {
     /// Reads a record, and writes it again if it has lost the decision by nobody's choice, or if the policy says so.

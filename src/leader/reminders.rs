@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tracing::warn;
 
-use quorate_core::{RegionName, ServiceName, ServiceState, State};
+use quorate_rules::{RegionName, ServiceName, ServiceState};
+use quorate_telling::ClusterState;
 
 const WEEK: Duration = Duration::from_hours(7 * 24);
 
@@ -28,7 +29,7 @@ pub struct Reminder {
 
 impl Reminders {
     /// Reads the state; returns the services that have been away for one more week since the last call.
-    pub fn update(&mut self, state: &State) -> Vec<Reminder> {
+    pub fn update(&mut self, state: &ClusterState) -> Vec<Reminder> {
         let mut due = vec![];
         let mut weeks_now = BTreeMap::new();
         for (name, service) in state.services() {
@@ -50,7 +51,7 @@ impl Reminders {
     }
 }
 
-fn reminder(state: &State, service: &ServiceState) -> Option<Reminder> {
+fn reminder(state: &ClusterState, service: &ServiceState) -> Option<Reminder> {
     let away = state.log_time().since(service.away_since()?);
     Some(Reminder {
         service: service.config().name.clone(),
@@ -80,7 +81,7 @@ impl Reminder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::fixtures::{Cluster, service};
+    use quorate_telling::fixtures::{Cluster, service};
 
     #[test]
     fn a_forgotten_switch_is_a_reminder_each_week_whoever_leads() {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
 use super::{Leader, LeadershipLost, Log};
-use quorate_core::{Action, NodeId, Report, Response, millis};
+use quorate_rules::{Action, NodeId, Report, Response, millis};
 
 /// How many reports may wait for the next log entry.
 pub(super) const PENDING_LIMIT: usize = 64;

@@ -19,8 +19,8 @@ use super::pace::is_planned;
 use super::plan::WriteDecision;
 use super::write::{Attempt, Interruption, Order};
 use super::{Leader, Log};
-use quorate_core::{Fence, Progress, ProviderName, Record, ServiceName, ServiceState};
 use quorate_providers::{Configured, FenceReading, Providers, Reading};
+use quorate_rules::{Fence, Progress, ProviderName, Record, ServiceName, ServiceState};
 
 /// A rush is over when no switch has begun for this long, and no write is under way.
 const QUIET_TIME: Duration = Duration::from_millis(500);

@@ -8,10 +8,11 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
-use quorate_core::{
-    Action, ActionAnswer, ActionCall, Epoch, NextMove, Response, RuleOutcome, ServiceName, State,
+use quorate_rules::{
+    Action, ActionAnswer, ActionCall, Epoch, NextMove, Response, RuleOutcome, ServiceName,
     StepName, StepReport, printable,
 };
+use quorate_telling::ClusterState;
 
 /// Calls the actions of this node's file.
 #[async_trait]
@@ -60,7 +61,7 @@ impl<L: Log> Leader<L> {
             .map(|(step, call)| async move { (step, self.context.actions.call(&call).await) });
         // A failover that overtakes this switch must not wait for checks of a dead server.
         let is_overtaken =
-            |state: &State| next_move(state, name).is_none_or(|(newest, _)| newest != epoch);
+            |state: &ClusterState| next_move(state, name).is_none_or(|(newest, _)| newest != epoch);
         tokio::select! {
             biased;
             () = self.wait_for_state(is_overtaken) => Ok(()),
@@ -76,7 +77,7 @@ impl<L: Log> Leader<L> {
             to,
             ..
         } = call;
-        let current_attempt = |state: &State| {
+        let current_attempt = |state: &ClusterState| {
             let procedure = state.services().get(service)?.procedure()?;
             let run = procedure.current()?;
             (procedure.epoch == *epoch && run.step.name == step).then_some(run.attempts)
@@ -136,7 +137,10 @@ impl<L: Log> Leader<L> {
     }
 }
 
-fn next_move(state: &State, name: &ServiceName) -> Option<(Epoch, NextMove)> {
+fn next_move(state: &ClusterState, name: &ServiceName) -> Option<(Epoch, NextMove)> {
     let service = state.services().get(name)?;
-    Some((service.procedure()?.epoch, state.next_move(service)?))
+    Some((
+        service.procedure()?.epoch,
+        state.sequencer(service).next_move()?,
+    ))
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 use metrics::{counter, histogram};
 use tracing::{info, warn};
 
-use quorate_core::{
+use quorate_rules::{
     Action, Cause, LogTime, Outcome, Position, Record, RecordReport, Service, ServiceName,
     ServiceState, Stamp, Switch,
 };
+use quorate_telling::describe_switch;
 
 /// Logs what a report changes for a record that its provider has held.
 pub(super) fn log_report(service: &ServiceState, record: &Record, report: &RecordReport) {
@@ -79,7 +80,7 @@ pub(super) fn note_switch_without_records(service: &ServiceState, position: Posi
     let name = &service.config().name;
     for switch in service.switches().take(2) {
         if switch.without_records && switch.authorised.index == position.index {
-            info!(service = %name, epoch = %switch.epoch, "{}", switch.describe(name));
+            info!(service = %name, epoch = %switch.epoch, "{}", describe_switch(switch, name));
             count(service.config(), switch, None);
         }
     }

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use quorate_core::{Epoch, LogTime, Record, RrSet, ServiceName, State, Switch, clip, millis};
 use quorate_providers::ProviderError;
+use quorate_rules::{Epoch, LogTime, Record, RrSet, ServiceName, Switch, clip, millis};
+use quorate_telling::ClusterState;
 
 /// One node's time as the leader of one term.
 #[derive(Debug)]
@@ -23,7 +24,7 @@ pub struct Tenure {
 }
 
 impl Tenure {
-    pub(super) fn begin(term: u64, state: &State) -> Arc<Self> {
+    pub(super) fn begin(term: u64, state: &ClusterState) -> Arc<Self> {
         let (start, start_index) = (state.log_time(), state.position().index);
         Arc::new(Self {
             term,

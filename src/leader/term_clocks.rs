@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::time::Instant;
 
-use quorate_core::LogTime;
+use quorate_rules::LogTime;
 
 /// How many terms are remembered. A term in which no report was committed does not count.
 const TERMS_LIMIT: usize = 32;

@@ -23,15 +23,14 @@ use tokio::time::sleep;
 use self::no_tables::NoTables;
 use super::*;
 use provider::{TestProvider, WriteFate};
-use quorate_core::fixtures::{Cluster, service};
-use quorate_core::{ActionAnswer, ActionCall};
-use quorate_core::{
-    Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue, Refusal, Report,
-    ServiceState, SwitchStatus,
-};
 use quorate_providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
 };
+use quorate_rules::{
+    ActionAnswer, ActionCall, Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue,
+    Refusal, Report, ServiceState, SwitchStatus,
+};
+use quorate_telling::fixtures::{Cluster, service};
 use write::WRITE_ATTEMPTS;
 
 /// How a step fails.
@@ -81,7 +80,7 @@ enum Later {
 
 /// A log with one node. It applies at once, and answers the leader of its term until the countdown ends.
 struct TestLog {
-    state: Mutex<(State, u64, u64)>,
+    state: Mutex<(ClusterState, u64, u64)>,
     applied: watch::Sender<Position>,
     countdown: Arc<Countdown>,
     later: Mutex<(Later, u32)>,
@@ -109,7 +108,7 @@ impl TestLog {
 }
 
 impl Log for TestLog {
-    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
+    fn with_state<R>(&self, read: impl FnOnce(&ClusterState) -> R) -> R {
         read(&self.state.lock().unwrap().0)
     }
 
@@ -182,7 +181,7 @@ impl World {
             left: AtomicU32::new(fails_at),
             fault,
         });
-        let mut state = State::default();
+        let mut state = ClusterState::default();
         state.set_voters(
             Position { term: 1, index: 1 },
             [(1, "a".parse().unwrap())].into(),
@@ -638,7 +637,7 @@ async fn an_abort_is_carried_out_although_the_switch_had_lost_its_reason() {
         .unwrap()
         .extend([Some(WriteFate::Stale); WRITE_ATTEMPTS as usize]);
     let operator = async {
-        let is_stalled = |state: &State| state.services()["app"].error().is_some();
+        let is_stalled = |state: &ClusterState| state.services()["app"].error().is_some();
         let _ = world
             .log
             .applied()

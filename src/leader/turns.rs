@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Leader, Log};
-use quorate_core::{Record, ServiceState, Services};
 use quorate_providers::budget::{Lane, Plan, Price, Prices, Ticket, Work};
+use quorate_rules::{Record, ServiceState, Services};
 
 /// How often a write that waits for its turn looks whether the provider works again.
 const RECOVERY_LOOK: Duration = Duration::from_millis(500);

@@ -3,7 +3,8 @@
 use tracing::{info, warn};
 
 use quorate_base::runtime::WallClock;
-use quorate_core::{LogTime, RegionName, Rule, ServiceName, Services, State, Tally, millis};
+use quorate_rules::{LogTime, RegionName, Rule, ServiceName, Services, Tally, millis};
+use quorate_telling::{ClusterState, failover_status};
 
 /// The verdicts when the state was last read.
 ///
@@ -30,7 +31,7 @@ pub struct VerdictChange {
 
 impl VerdictLog {
     /// Reads the state; returns what changed since the last call.
-    pub fn update(&mut self, state: &State) -> Vec<VerdictChange> {
+    pub fn update(&mut self, state: &ClusterState) -> Vec<VerdictChange> {
         let before = std::mem::replace(&mut self.seen, state.services().clone());
         let (mut changes, wall) = (vec![], millis(WallClock::default().now()));
         for name in self.seen.changed_since(&before) {
@@ -60,16 +61,16 @@ impl VerdictLog {
 
 impl VerdictChange {
     /// What the sites report, and the rule that blocks the failover of the service.
-    fn circumstances(&self, state: &State) -> Option<(Tally, Option<Rule>)> {
+    fn circumstances(&self, state: &ClusterState) -> Option<(Tally, Option<Rule>)> {
         let service = state.services().get(&self.service)?;
         Some((
-            state.tally(service, &self.region),
-            state.failover_status(service).blocked_by(),
+            state.health(service).tally(&self.region),
+            failover_status(state, service).blocked_by(),
         ))
     }
 
     /// Prints the change. `state` is the one in which it was found.
-    pub fn log(&self, state: &State) {
+    pub fn log(&self, state: &ClusterState) {
         let Some((tally, blocked_by)) = self.circumstances(state) else {
             return;
         };
@@ -93,8 +94,8 @@ impl VerdictChange {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::Outcome;
-    use quorate_core::fixtures::{Cluster, service};
+    use quorate_rules::Outcome;
+    use quorate_telling::fixtures::{Cluster, service};
 
     fn changes(log: &mut VerdictLog, cluster: &Cluster) -> Vec<(String, bool, u32)> {
         let changes = log.update(&cluster.state).into_iter();

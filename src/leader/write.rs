@@ -13,13 +13,14 @@ use super::pace::is_adopting;
 use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
 use super::tenure::{WriteOutcome, WriteOutcomes};
 use super::{Leader, LeadershipLost, Log};
-use quorate_core::{
-    Action, DriftPolicy, Epoch, Fence, Progress, Record, RecordReport, Response, RrSet, Rule,
-    ServiceName, ServiceState, State, clip, human_duration,
-};
 use quorate_providers::{
     ConditionalWrite, Configured, FenceReading, Grade, ProviderError, Reading,
 };
+use quorate_rules::{
+    Action, DriftPolicy, Epoch, Fence, Progress, Record, RecordReport, Response, RrSet, Rule,
+    ServiceName, ServiceState, clip, human_duration,
+};
+use quorate_telling::ClusterState;
 
 /// How often a decision is written to one record before the leader reports a problem and pauses.
 pub(super) const WRITE_ATTEMPTS: u32 = 3;
@@ -404,7 +405,7 @@ impl<L: Log> Leader<L> {
         }
 
         // The reason may have gone while the provider was read. Then the dispatcher withdraws the decision (invariant 14).
-        let may_send = |state: &State| {
+        let may_send = |state: &ClusterState| {
             let service = state.services().get(name);
             is_current(state, name, fence.epoch)
                 && service.is_some_and(|service| self.unsent_withdrawal(state, service).is_none())
@@ -459,7 +460,7 @@ impl<L: Log> Leader<L> {
         epoch: Epoch,
         work: impl Future<Output = T>,
     ) -> Result<T, Interruption> {
-        let is_over = |state: &State| !is_current(state, name, epoch);
+        let is_over = |state: &ClusterState| !is_current(state, name, epoch);
         // The state is read before each step. But only this service's cue wakes work that waits: a thousand may be waiting.
         let is_over_now = poll_fn(|_| {
             if self.log.with_state(is_over) {
@@ -504,7 +505,7 @@ fn is_worth_keeping(service: &ServiceState, record: &Record, found: &RrSet) -> b
 }
 
 /// Whether the leader may write under `epoch`: it is the service's last one, and Quorate does not only read the records.
-fn is_current(state: &State, name: &ServiceName, epoch: Epoch) -> bool {
+fn is_current(state: &ClusterState, name: &ServiceName, epoch: Epoch) -> bool {
     let service = state.services().get(name);
     service.is_some_and(|service| service.epoch() == epoch && !is_adopting(service))
 }

@@ -36,7 +36,7 @@ use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::terminal;
 
-use quorate_core::human_duration;
+use quorate_rules::human_duration;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {

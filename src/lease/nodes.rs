@@ -15,9 +15,9 @@ use super::clock::Uptime;
 use quorate_base::tls::{expiry, pem};
 use quorate_client::connect::{Options, Session};
 use quorate_client::failure::{Attempt, Exit, Failure};
-use quorate_core::human_duration;
 use quorate_proto::v1::lease_service_client::LeaseServiceClient;
 use quorate_proto::{Reply, v1};
+use quorate_rules::human_duration;
 
 /// For this long a node is asked alone. Then the next one is asked too.
 const HEAD_START: Duration = Duration::from_millis(200);

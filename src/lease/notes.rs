@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use quorate_client::terminal;
-use quorate_core::printable;
+use quorate_rules::printable;
 
 const QUEUE_LENGTH: usize = 256;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -7,7 +7,7 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use super::clock::Uptime;
-use quorate_core::WatchdogName;
+use quorate_rules::WatchdogName;
 
 /// In less time, no process can be stopped reliably.
 pub const LEAST_MARGIN: Duration = Duration::from_millis(200);

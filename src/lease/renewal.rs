@@ -21,8 +21,8 @@ use super::{keeper, launch};
 use crate::reporting::default_name;
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure, usage};
-use quorate_core::human_duration;
 use quorate_proto::v1;
+use quorate_rules::human_duration;
 
 /// Runs the job until it ends or a signal arrives. Returns the exit code.
 pub async fn run(job: &Job, margin: Option<Duration>, options: Options) -> Result<u8, Failure> {

@@ -1,7 +1,7 @@
 //! How a watchdog of either kind names itself and its faults to the nodes.
 
 use quorate_client::files::read_text;
-use quorate_core::{WatchdogName, clip};
+use quorate_rules::{WatchdogName, clip};
 
 /// In characters. A node refuses a long request, and the lease with it.
 const TEXT_LIMIT: usize = 300;

@@ -10,8 +10,8 @@ use super::clock::Uptime;
 use super::deadline_file::directory_in_memory;
 use super::nodes::Answer;
 use super::orders::Lease;
-use quorate_core::millis;
 use quorate_proto::v1;
+use quorate_rules::millis;
 
 pub const VARIABLE: &str = "QUORATE_COMMIT_FILE";
 

@@ -6,8 +6,8 @@ use async_trait::async_trait;
 
 use super::Reloads;
 use quorate_actions::Definitions;
-use quorate_core::{ActionAnswer, ActionCall, ClusterId};
 use quorate_leader::Actions;
+use quorate_rules::{ActionAnswer, ActionCall, ClusterId};
 
 pub(super) struct FileActions {
     pub cluster: ClusterId,

@@ -8,9 +8,10 @@ use std::sync::{MutexGuard, PoisonError};
 use futures::future::join_all;
 
 use super::Node;
-use quorate_core::{CHANNELS_LIMIT, Finding, NodeId, Topic};
 use quorate_notify::Channel;
 use quorate_proto::raft as pb;
+use quorate_rules::{NodeId, Topic};
+use quorate_telling::{CHANNELS_LIMIT, Finding};
 
 /// The longest name of a peer's channel, in bytes. Names go into the log.
 const NAME_LIMIT: usize = 200;

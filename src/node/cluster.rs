@@ -14,11 +14,6 @@ use super::Node;
 use quorate_api::cluster::{Cluster, ClusterError, VersionChange};
 use quorate_api::standing::Standing;
 use quorate_base::runtime::WallClock;
-use quorate_core::{
-    Action, Actor, AuditOutcome, EndpointId, LogTime, MembershipChange, NodeId, Position,
-    ProviderName, Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site,
-    State, Version, human_duration, millis,
-};
 use quorate_inspect::allowance::is_unmetered;
 use quorate_inspect::{InspectionRequest, NodeAnswer};
 use quorate_leader::{ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
@@ -27,7 +22,13 @@ use quorate_proto::v1;
 use quorate_proto::v1::{Consistency, ReadInfo};
 use quorate_providers::budget::Plan;
 use quorate_raft::{InitError, Member, MemberError, MemberStatus, PeerHandler};
+use quorate_rules::{
+    Action, Actor, AuditOutcome, EndpointId, LogTime, MembershipChange, NodeId, Position,
+    ProviderName, Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site,
+    Version, human_duration, millis,
+};
 use quorate_stored::recording::Recorder;
+use quorate_telling::ClusterState;
 
 /// A member that was not heard from for longer does not run, or is cut off.
 pub(super) const SILENT: Duration = Duration::from_secs(5);
@@ -69,9 +70,9 @@ impl Cluster for Node {
         Box::pin(self.wait_for_fences_of(service))
     }
 
-    fn with_state(&self, read: &mut dyn FnMut(&State, ReadInfo)) {
+    fn with_state(&self, read: &mut dyn FnMut(&ClusterState, ReadInfo)) {
         let age_ms = self.last_applied.borrow().map(|at| millis(at.elapsed()));
-        self.raft.with_state(|state| {
+        self.raft.with_machine(|state: &ClusterState| {
             let (
                 Position {
                     index: applied_index,

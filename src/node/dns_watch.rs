@@ -11,8 +11,9 @@ use tracing::{info, warn};
 
 use super::Node;
 use super::selection::Selection;
-use quorate_core::{DnsOpinion, Sabotage, ServiceName, ServiceState, State, WatchedDns};
 use quorate_probe::networks::Networks;
+use quorate_rules::{DnsOpinion, Sabotage, ServiceName, ServiceState, WatchedDns};
+use quorate_telling::ClusterState;
 
 const ASK_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the node looks for services that are due, and passes its opinions on.
@@ -82,7 +83,7 @@ impl Node {
             let now = ticks.tick().await;
             follow_files(
                 &mut watches,
-                with_dns.of(&self.raft.with_state(State::clone)),
+                with_dns.of(&self.raft.with_machine(ClusterState::clone)),
             );
             // What a blind node has seen must not count when it sees again.
             if self.prober.tracker().is_blind() || Sabotage::NoDnsWatch.active() {
@@ -136,9 +137,9 @@ impl Node {
     ) -> (ServiceName, Arc<WatchedDns>, Option<DnsOpinion>) {
         let _place = places.acquire().await;
         let round = self.inspect_context.nameservers.ask_watched(&dns).await;
-        let opinion = self
-            .raft
-            .with_state(|state| state.judge_dns(state.services().get(&service)?, round.as_ref()?));
+        let opinion = self.raft.with_machine(|state: &ClusterState| {
+            state.judge_dns(state.services().get(&service)?, round.as_ref()?)
+        });
         (service, dns, opinion)
     }
 }

@@ -13,9 +13,10 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 
 use super::Node;
-use quorate_core::{ProviderName, Record, ServiceName, State};
 use quorate_providers::FenceReading;
 use quorate_providers::budget::Budget;
+use quorate_rules::{ProviderName, Record, ServiceName, State};
+use quorate_telling::ClusterState;
 
 /// A provider that takes longer does not answer, and leases do not wait for it.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -82,7 +83,7 @@ impl Node {
             }
             // People delete a successor's fence if the successor is gone. Then this node goes on.
             let next = of_successor.or_else(|| {
-                let all = fenced_records(&self.raft.with_state(State::clone));
+                let all = fenced_records(&self.raft.with_machine(ClusterState::clone));
                 let all: Vec<_> = all.into_values().flatten().collect();
                 all.get(turn % all.len().max(1)).cloned()
             });
@@ -96,7 +97,7 @@ impl Node {
     }
 
     async fn look_at_all_fences(&self) {
-        let by_provider = fenced_records(&self.raft.with_state(State::clone));
+        let by_provider = fenced_records(&self.raft.with_machine(ClusterState::clone));
         let unread = by_provider.iter().map(|(provider, records)| {
             let services = records.iter().map(|it| it.service.clone());
             (provider.clone(), services.collect())
@@ -175,7 +176,7 @@ impl Node {
 }
 
 /// For each provider, one record of each service that this cluster has taken over. Stalled services come last.
-fn fenced_records(state: &State) -> BTreeMap<ProviderName, Vec<FencedRecord>> {
+fn fenced_records(state: &ClusterState) -> BTreeMap<ProviderName, Vec<FencedRecord>> {
     let mut services: Vec<_> = state.services().values().collect();
     services.retain(|service| service.lease().is_some() && !service.is_only_observed());
     services.sort_by_key(|service| service.error().is_some());

@@ -12,9 +12,10 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use super::{Node, update};
-use quorate_core::{Catalogue, EndpointId, LogTime, NodeId, State};
 use quorate_leader::{Reminders, VerdictChange, VerdictLog};
 use quorate_probe::Phase;
+use quorate_rules::{Catalogue, EndpointId, LogTime, NodeId};
+use quorate_telling::ClusterState;
 
 /// How many changes of verdicts are kept for the status page.
 const VERDICT_CHANGES: usize = 50;
@@ -73,7 +74,7 @@ impl Node {
         let mut applied = self.raft.applied();
         applied.mark_changed();
         while applied.changed().await.is_ok() {
-            let state = self.raft.with_state(State::clone);
+            let state = self.raft.with_machine(ClusterState::clone);
             update(&phase, phase_of(&state, self.raft.id()));
             update(&failing, state.unconfirmed_failures());
             drop(state);
@@ -88,7 +89,7 @@ impl Node {
         let mut applied = self.raft.applied();
         applied.mark_changed();
         while applied.changed().await.is_ok() {
-            let state = self.raft.with_state(State::clone);
+            let state = self.raft.with_machine(ClusterState::clone);
             let changes = verdict_log.update(&state);
             self.keep_verdict_changes(&changes);
             let mut due = vec![];
@@ -127,7 +128,7 @@ impl Node {
     }
 
     pub(super) async fn rest(&self, step: Duration) {
-        let rest = step * self.raft.with_state(steps_of_rest);
+        let rest = step * self.raft.with_machine(steps_of_rest);
         if !rest.is_zero() {
             sleep(rest).await;
         }
@@ -135,13 +136,13 @@ impl Node {
 }
 
 /// Grows with the services, from 0 for a few of them to [`STEPS_LIMIT`].
-pub(super) fn steps_of_rest(state: &State) -> u32 {
+pub(super) fn steps_of_rest(state: &ClusterState) -> u32 {
     let steps = u32::try_from(state.services().len() / SERVICES_PER_STEP);
     steps.unwrap_or(u32::MAX).min(STEPS_LIMIT)
 }
 
 /// This site's place among the sites, so that their probes of one endpoint interleave.
-fn phase_of(state: &State, id: NodeId) -> Phase {
+fn phase_of(state: &ClusterState, id: NodeId) -> Phase {
     let sites: BTreeSet<_> = state.voters().values().collect();
     let rank = state
         .voters()

@@ -6,14 +6,14 @@ use futures::future::BoxFuture;
 use serde_json::json;
 
 use quorate_base::process;
-use quorate_core::{
-    ActionCall, Check, Guard, GuardResult, GuardSource, HttpCheck, Region, RuleOutcome,
-    ServiceName, Site,
-};
 use quorate_inspect::actions::ActionChecker;
 use quorate_leader::Guards;
 use quorate_probe::{self as probe, read_number};
 use quorate_raft::Raft;
+use quorate_rules::{
+    ActionCall, Check, Guard, GuardResult, GuardSource, HttpCheck, Region, RuleOutcome,
+    ServiceName, Site,
+};
 
 /// The longest time that one check may take.
 const LONGEST: Duration = Duration::from_secs(10);

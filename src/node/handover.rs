@@ -10,7 +10,8 @@ use tracing::{info, warn};
 use super::Node;
 use quorate_api::grpc::run_audited;
 use quorate_base::runtime::aside_now;
-use quorate_core::{Actor, MembershipChange, NodeId, Record, ServiceName, State};
+use quorate_rules::{Actor, MembershipChange, NodeId, Record, ServiceName};
+use quorate_telling::ClusterState;
 
 /// How long another node must seem to have more links. Nodes notice a dead peer up to three seconds apart.
 const LINKS_SETTLE: Duration = Duration::from_secs(5);
@@ -68,17 +69,27 @@ impl Node {
     /// A record that no node can write must not hide one that another node can.
     pub(super) async fn hand_over_for_records(self: Arc<Self>, records: Vec<Unwritable>) {
         let (own_id, checks) = (self.raft.id(), self.write_checks());
-        let state = self.raft.with_state(State::clone);
+        let state = self.raft.with_machine(ClusterState::clone);
         let choose = move || {
-            let rescue =
-                |it: &Unwritable| state.rescuer(own_id, state.services().get(&it.service)?);
+            let rescue = |it: &Unwritable| {
+                state
+                    .handover()
+                    .rescuer(own_id, state.services().get(&it.service)?)
+            };
             let relieve = |it: &Unwritable| {
                 // The broken record of a forgotten service moves no leadership.
                 let zone = it.record.zone_place();
                 checks.zones.get(&zone)?.as_ref()?;
                 // A leader that cannot write DNS is of no use, so a node without the tables is still better.
-                let with_tables = state.handover_target(own_id, &checks.clone().all(), &zone);
-                with_tables.or_else(|| state.handover_target(own_id, &checks.zones, &zone))
+                let with_tables =
+                    state
+                        .handover()
+                        .handover_target(own_id, &checks.clone().all(), &zone);
+                with_tables.or_else(|| {
+                    state
+                        .handover()
+                        .handover_target(own_id, &checks.zones, &zone)
+                })
             };
             let rescued = records
                 .iter()
@@ -109,14 +120,16 @@ impl Node {
             sleep(LINKS_INTERVAL).await;
             if self
                 .raft
-                .with_state(|it| it.better_linked(own_id).is_empty())
+                .with_state(|it| it.electorate().better_linked(own_id).is_empty())
             {
                 was_best = Instant::now();
             }
             let is_leader = self.raft.leadership().borrow().is_leader;
             if is_leader
                 && was_best.elapsed() >= LINKS_SETTLE
-                && let Some(to) = self.raft.with_state(|it| it.better_listener(own_id))
+                && let Some(to) = self
+                    .raft
+                    .with_state(|it| it.handover().better_listener(own_id))
             {
                 let reason =
                     format!("node {own_id} cannot end an outage, and node {to} reaches more nodes");

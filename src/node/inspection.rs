@@ -7,13 +7,14 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use super::Node;
-use quorate_core::{NodeId, ProviderName, Record, RuleOutcome, ServiceState};
 use quorate_inspect::allowance::{book_calls, is_unmetered, share_calls};
 use quorate_inspect::{InspectedServices, InspectionRequest, NodeAnswer, NodeFindings};
 use quorate_providers::budget::Plan;
 use quorate_providers::inspect::{Finding, subject};
 use quorate_raft::MemberStatus;
+use quorate_rules::{NodeId, ProviderName, Record, RuleOutcome, ServiceState};
 use quorate_stored::bounded::read_cbor;
+use quorate_telling::ClusterState;
 
 impl Node {
     /// Makes an inspection from this node.
@@ -31,7 +32,7 @@ impl Node {
                 .map_err(|_| "the node is shutting down".to_owned())?;
             let services = self
                 .raft
-                .with_state(|state| InspectedServices::of(state, request));
+                .with_machine(|state: &ClusterState| InspectedServices::of(state, request));
             let calls = services.action_checks(request);
             let (findings, action_checks) = tokio::join!(
                 self.inspect_context.inspect(services, request),

@@ -11,8 +11,9 @@ use super::Node;
 use quorate_api::cluster::Cluster;
 use quorate_api::findings;
 use quorate_base::runtime::WallClock;
-use quorate_core::{FindingKind, Site, millis};
 use quorate_notify::{Channel, Message};
+use quorate_rules::{Site, millis};
+use quorate_telling::FindingKind;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long a node may be without a leader before its log says so. An election takes less.
@@ -84,7 +85,7 @@ impl Node {
     }
 
     fn end_of_isolation(&self) -> Message {
-        Message::end_of_alert(self.raft.cluster(), FindingKind::NoLeader.word())
+        Message::end_of_alert(self.raft.cluster(), FindingKind::NO_LEADER.word())
     }
 
     fn isolation_message(&self, site: &Site, term: u64, is_over: bool) -> Message {
@@ -109,7 +110,7 @@ impl Node {
             is_over,
             // Without a leader no service is protected, so this uses the same topic.
             topic: "not-protected",
-            finding: Some(FindingKind::NoLeader.word().to_owned()),
+            finding: Some(FindingKind::NO_LEADER.word().to_owned()),
             text: format!("node {id} ({site}) {what}"),
             at_ms: millis(WallClock::default().now()),
             ..Message::default()

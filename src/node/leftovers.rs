@@ -7,8 +7,9 @@ use tokio::time::Instant;
 
 use super::Node;
 use super::channels::ChannelId;
-use quorate_core::{Action, FindingKind, NodeId, NoticeChange, State, Topic};
 use quorate_notify::Message;
+use quorate_rules::{Action, NodeId, NoticeChange, Topic};
+use quorate_telling::{ClusterState, FindingKind};
 
 /// `PagerDuty` takes 120 events a minute, and new alerts must get through.
 const PACE: Duration = Duration::from_millis(750);
@@ -25,8 +26,8 @@ pub(super) struct Sweep {
 }
 
 impl Sweep {
-    fn collect(&mut self, state: &State, channel: &str) {
-        let no_leader = || FindingKind::NoLeader.word().to_owned();
+    fn collect(&mut self, state: &ClusterState, channel: &str) {
+        let no_leader = || FindingKind::NO_LEADER.word().to_owned();
         // A node that was cut off and then replaced cannot take back that it has no leader.
         if self
             .ailing
@@ -54,7 +55,8 @@ impl Node {
         let Some(pager) = self.own_channel(id).filter(|it| it.is_pager()) else {
             return;
         };
-        self.raft.with_state(|state| sweep.collect(state, &id.name));
+        self.raft
+            .with_machine(|state: &ClusterState| sweep.collect(state, &id.name));
         let Some(key) = sweep.keys.front() else {
             if std::mem::take(&mut sweep.has_keys_of_restore) {
                 let channel = id.name.clone();
@@ -76,7 +78,7 @@ impl Node {
         let end = Message::end_of_alert(self.raft.cluster(), key);
         let is_done = self
             .raft
-            .with_state(|state| state.notices().is_key_open(key))
+            .with_machine(|state: &ClusterState| state.notices().is_key_open(key))
             || self.send(pager, end).await.is_ok();
         if is_done {
             sweep.keys.pop_front();

@@ -2,16 +2,17 @@
 
 use tokio::sync::watch;
 
-use quorate_core::{Command, Position, Refusal, Response, State};
 use quorate_leader::{LeadershipLost, Lease, Log};
 use quorate_raft::{ProposeError, Raft};
+use quorate_rules::{Command, Position, Refusal, Response};
+use quorate_telling::ClusterState;
 
 /// Neither consensus nor the leader knows the other, so the node connects them.
 pub(super) struct RaftLog(pub(super) Raft);
 
 impl Log for RaftLog {
-    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
-        self.0.with_state(read)
+    fn with_state<R>(&self, read: impl FnOnce(&ClusterState) -> R) -> R {
+        self.0.with_machine(read)
     }
 
     fn applied(&self) -> watch::Receiver<Position> {

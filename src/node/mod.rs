@@ -65,7 +65,6 @@ use quorate_aws::dynamodb::{DynamoDb, Tables};
 use quorate_base::runtime::{self, Listener, WallClock};
 use quorate_base::tls::{Identity, PeerTls, TlsError};
 use quorate_config::Config;
-use quorate_core::{Catalogue, Check, NodeId, State, millis};
 use quorate_inspect::{self as inspect, actions::ActionChecker};
 use quorate_leader::{Actions, Leader, LeaderContext, Nameservers, TermClocks, VerdictChange};
 use quorate_probe::{self as probe, Control, Phase, Prober};
@@ -73,7 +72,9 @@ use quorate_providers::Providers;
 use quorate_providers::config::{BuildError, build};
 use quorate_providers::inspect::read_only;
 use quorate_raft::{Options, Raft, StartError, Upgrade};
+use quorate_rules::{Catalogue, Check, NodeId, State, millis};
 use quorate_stored::recording::Recorder;
+use quorate_telling::ClusterState;
 
 /// The most log entries between two snapshots. A calm node writes one after half as many: about an hour at three reports a second.
 pub const SNAPSHOT_EVERY: u64 = 20_000;
@@ -278,6 +279,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     };
     let history = start_history(&config);
     let starting = Raft::start(Options {
+        machine_type: ClusterState::TYPE,
         node: config.node.id,
         data: config.node.data.clone(),
         round_trip: config.timing.round_trip,

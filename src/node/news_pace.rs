@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::following::steps_of_rest;
-use quorate_core::{Finding, FindingKind, Phase, Services, State};
+use quorate_rules::{Phase, Services};
+use quorate_telling::{ClusterState, Finding, FindingKind};
 
 /// The pause between two searches after a change, for each of [`steps_of_rest`].
 const BUSY_STEP: Duration = Duration::from_millis(25);
@@ -36,7 +37,12 @@ struct Search {
 
 impl NewsPace {
     /// Whether to search now. `own` is what the leader has found beside the state.
-    pub(super) fn begin_search(&mut self, state: &State, own: &[Finding], now: Instant) -> bool {
+    pub(super) fn begin_search(
+        &mut self,
+        state: &ClusterState,
+        own: &[Finding],
+        now: Instant,
+    ) -> bool {
         let search = Search {
             at: now,
             services: state.services().clone(),
@@ -51,7 +57,7 @@ impl NewsPace {
         is_due
     }
 
-    fn is_due(&mut self, search: &Search, state: &State) -> bool {
+    fn is_due(&mut self, search: &Search, state: &ClusterState) -> bool {
         let steps = steps_of_rest(state);
         let Some(last) = &self.last else {
             return true;
@@ -63,8 +69,8 @@ impl NewsPace {
 
         let changed = search.services.changed_since(&last.services);
         let services = changed.iter().filter_map(|name| search.services.get(name));
-        let moving =
-            services.filter(|it| it.phase() == Phase::Authorised || state.due_for(it).is_some());
+        let moving = services
+            .filter(|it| it.phase() == Phase::Authorised || state.planner(it).due_for().is_some());
         if moving.take(MANY_WRITES).count() == MANY_WRITES {
             let since = *self.yields_since.get_or_insert(search.at);
             return search.at - since >= YIELD_STEP * steps;
@@ -79,7 +85,7 @@ impl NewsPace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::fixtures::{Cluster, service};
+    use quorate_telling::fixtures::{Cluster, service};
 
     /// The milliseconds from one search to the next, if so many services switch in between.
     fn pause(services: usize, switches: usize, switched_at: u64) -> Option<u64> {

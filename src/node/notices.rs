@@ -18,8 +18,9 @@ use super::news_pace::NewsPace;
 use quorate_api::cluster::Cluster;
 use quorate_api::findings;
 use quorate_base::runtime::aside_now;
-use quorate_core::{Action, Finding, NoticeChange, Site, State, Topic};
 use quorate_notify::Channel;
+use quorate_rules::{Action, NoticeChange, Site, Topic};
+use quorate_telling::{ClusterState, Finding};
 
 /// The shortest pause between two checks for news, so that related notices are sent together.
 const PAUSE: Duration = Duration::from_millis(300);
@@ -71,7 +72,7 @@ impl Node {
         !self.all_channels().is_empty()
             || self
                 .raft
-                .with_state(|state| state.notices().last_index() > 0)
+                .with_machine(|state: &ClusterState| state.notices().last_index() > 0)
     }
 
     /// While this node leads: commits the beginning and the end of each notice.
@@ -89,7 +90,7 @@ impl Node {
             }
             // While most disks hang, the state stands still. That time must not count towards the delay of a notice.
             if self.leads() && self.raft.has_storing_majority() && self.has_readers() {
-                let state = self.raft.with_state(State::clone);
+                let state = self.raft.with_machine(ClusterState::clone);
                 let own = self.own_findings(&state);
                 if pace.begin_search(&state, &own, Instant::now()) {
                     let (node, leading_for) = (self.clone(), followed_at.elapsed());
@@ -121,7 +122,7 @@ impl Node {
     /// Reads all services, which takes long if there are many.
     fn compare(
         &self,
-        state: &State,
+        state: &ClusterState,
         own: Vec<Finding>,
         mut since: Since,
         leading_for: Duration,
@@ -172,7 +173,7 @@ impl Node {
         if !self.commit_notices(changes).await {
             return;
         }
-        let state = self.raft.with_state(State::clone);
+        let state = self.raft.with_machine(ClusterState::clone);
         let term = state.position().term;
         let summaries = aside_now(move || state.due_summaries(&waiting)).await;
         if self.raft.status().term == term {
@@ -202,7 +203,7 @@ impl Node {
     }
 
     /// What people should know, and the log does not show.
-    fn own_findings(&self, state: &State) -> Vec<Finding> {
+    fn own_findings(&self, state: &ClusterState) -> Vec<Finding> {
         let mut own = findings::of_members(&self.membership());
         own.extend(
             self.version_news()
@@ -213,7 +214,7 @@ impl Node {
     }
 
     /// The end of a notice that is not in the news, if it is over.
-    fn end_of(&self, state: &State, topic: &Topic) -> Option<String> {
+    fn end_of(&self, state: &ClusterState, topic: &Topic) -> Option<String> {
         match topic {
             Topic::Node(id) | Topic::Certificate(id)
                 if *topic != Topic::VERSION && self.raft.member(*id).is_none() =>

@@ -13,11 +13,11 @@ use super::channels::ChannelId;
 use super::{Node, RaftLog};
 use quorate_api::cluster::{Cluster, ClusterError};
 use quorate_api::findings;
-use quorate_core::{Action, NodeId, Position, Report, Response, millis};
 use quorate_leader::{Leader, LeadershipLost, ReportReply};
 use quorate_probe::RecentCheck;
 use quorate_proto::raft as pb;
 use quorate_raft::{ANSWER_TIMEOUT, Member, PeerHandler, Raft, ReportAnswer};
+use quorate_rules::{Action, NodeId, Position, Report, Response, millis};
 
 /// The pause before peers are asked for their status again.
 const PEER_CHECK_INTERVAL: Duration = Duration::from_secs(1);

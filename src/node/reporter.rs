@@ -16,8 +16,8 @@ use tracing::debug;
 use super::Node;
 use super::certificates::{self, seconds_since_1970};
 use quorate_base::runtime::WallClock;
-use quorate_core::{Report, State, millis};
 use quorate_leader::{ReportReply, TermClocks};
+use quorate_rules::{Report, millis};
 
 /// The least time between an answer and the next report. When a whole region dies, the failures of its endpoints share a few reports.
 const SPACING: Duration = Duration::from_millis(30);
@@ -118,7 +118,9 @@ impl Reporter<'_> {
         let peers = node.reachable_peers.borrow().clone();
         let expires = certificates::expires_soon(&node.tls.borrow()).map(seconds_since_1970);
         // The first report with a timing is full too, so that it has the failures that go on.
-        let is_timed = node.raft.with_state(State::dates_outages);
+        let is_timed = node
+            .raft
+            .with_state(|state| state.version().number.dates_outages());
         let is_full = std::mem::replace(&mut self.was_timed, is_timed) != is_timed || is_full;
 
         let mut tracker = node.prober.tracker();

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::{Service, ServiceName, ServiceState, Services, State};
+use quorate_rules::{Service, ServiceName, ServiceState, Services};
+use quorate_telling::ClusterState;
 
 pub(super) struct Selection {
     is_meant: fn(&Service) -> bool,
@@ -20,7 +21,10 @@ impl Selection {
     }
 
     /// The services whose files are meant, in the order of their names.
-    pub(super) fn of<'s>(&'s mut self, state: &'s State) -> impl Iterator<Item = &'s ServiceState> {
+    pub(super) fn of<'s>(
+        &'s mut self,
+        state: &'s ClusterState,
+    ) -> impl Iterator<Item = &'s ServiceState> {
         let services = state.services();
         for name in services.changed_since(&self.seen) {
             if services
@@ -43,7 +47,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use quorate_core::fixtures::{Cluster, service};
+    use quorate_telling::fixtures::{Cluster, service};
 
     #[test]
     fn only_the_files_of_changed_services_are_read() {
@@ -53,7 +57,7 @@ mod tests {
             file.policy.lease.is_some()
         });
         let mut found_and_read =
-            |state: &State| (selection.of(state).count(), READ.swap(0, Ordering::Relaxed));
+            |state: &ClusterState| (selection.of(state).count(), READ.swap(0, Ordering::Relaxed));
 
         let mut files = ["api", "app", "shop"].map(|name| service(name, &["west", "east"]));
         let mut cluster = Cluster::serving(&files);
@@ -67,6 +71,6 @@ mod tests {
             cluster.apply_service(&files[1]);
             assert_eq!(found_and_read(&cluster.state), (found, 1));
         }
-        assert_eq!(found_and_read(&State::default()), (0, 0));
+        assert_eq!(found_and_read(&ClusterState::default()), (0, 0));
     }
 }

@@ -15,10 +15,11 @@ use super::Node;
 use super::channels::ChannelId;
 use super::following::USUAL_STEP;
 use super::leftovers::Sweep;
-use quorate_core::{Action, Audience, NodeId, State};
 use quorate_notify::{Channel, Message, Progress, SendError};
 use quorate_proto::raft as pb;
 use quorate_raft::OUTCOME_TIMEOUT;
+use quorate_rules::{Action, NodeId};
+use quorate_telling::{Audience, ClusterState};
 
 /// The pause between two checks if nothing changes in the log.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -139,8 +140,9 @@ impl Node {
         if channel.is_heartbeat {
             return None;
         }
-        self.raft
-            .with_state(|state| Some(state.notices().pending(&channel.name).next()?.index))
+        self.raft.with_machine(|state: &ClusterState| {
+            Some(state.notices().pending(&channel.name).next()?.index)
+        })
     }
 
     async fn mark_delivered(&self, channel: &ChannelId, up_to: u64) {
@@ -187,7 +189,10 @@ impl Node {
         let up_to = up_to.await.ok()?;
 
         // A number beyond the log would silence the channel, and one before the queue would repeat this call without a pause.
-        let up_to = up_to.min(self.raft.with_state(|state| state.notices().last_index()));
+        let up_to = up_to.min(
+            self.raft
+                .with_machine(|state: &ClusterState| state.notices().last_index()),
+        );
         first.is_none_or(|first| up_to >= first).then_some(up_to)
     }
 
@@ -246,7 +251,7 @@ impl Node {
     /// Sends the head of the queue. Returns the index of the last notice that was sent, that was refused, or that the channel does not want.
     async fn send_notices(&self, channel: &Channel) -> Result<u64, SendError> {
         let (indexes, queue, last, is_new) = {
-            let state = &self.raft.with_state(State::clone);
+            let state = &self.raft.with_machine(ClusterState::clone);
             let (indexes, queue): (Vec<_>, Vec<_>) = self.queue(state, channel).into_iter().unzip();
             let notices = state.notices();
             (
@@ -278,7 +283,7 @@ impl Node {
     }
 
     /// The messages that a channel may get before the log notes its progress, each with the index of its notice.
-    fn queue(&self, state: &State, channel: &Channel) -> Vec<(u64, Message)> {
+    fn queue(&self, state: &ClusterState, channel: &Channel) -> Vec<(u64, Message)> {
         let mut queue = vec![];
         for notice in state.notices().pending(&channel.name) {
             let Some(message) = channel.message_in(self.raft.cluster(), state, notice) else {

@@ -15,7 +15,7 @@ use super::Node;
 use quorate_api::cluster::{Cluster, ClusterError};
 use quorate_api::standing::{Retirement, STANDING_INTERVAL, Standing};
 use quorate_api::{findings, grpc};
-use quorate_core::{LEASE, Services};
+use quorate_rules::{LEASE, Services};
 
 /// How long a linearizable read may take to catch up.
 const CATCH_UP: Duration = Duration::from_secs(5);
@@ -154,7 +154,7 @@ fn outlasts_a_lease(silence: Duration, services: &Services) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::fixtures::{Cluster, service};
+    use quorate_telling::fixtures::{Cluster, service};
 
     #[test]
     fn fences_are_read_after_a_silence_of_the_shortest_lease() {

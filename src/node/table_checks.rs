@@ -10,9 +10,10 @@ use super::Node;
 use super::handover::WriteErrors;
 use super::record_checks::{CHECK_INTERVAL, CHECK_PAUSE, RECHECK_INTERVAL};
 use super::selection::Selection;
-use quorate_core::{Lag, NodeId, Replica, RuleOutcome, State, TABLES_LIMIT, Table, clean};
 use quorate_inspect::{InspectionRequest, RecordFindings, TABLE_SUBJECT};
 use quorate_providers::inspect::subject;
+use quorate_rules::{Lag, NodeId, Replica, RuleOutcome, TABLES_LIMIT, Table, clean};
+use quorate_telling::ClusterState;
 
 /// Why a node cannot use a table.
 #[derive(Debug, Clone)]
@@ -37,7 +38,10 @@ impl Node {
         let mut with_tables = Selection::new(|file| file.tables().next().is_some());
         loop {
             sleep(CHECK_PAUSE).await;
-            let used = used_tables(&self.raft.with_state(State::clone), &mut with_tables);
+            let used = used_tables(
+                &self.raft.with_machine(ClusterState::clone),
+                &mut with_tables,
+            );
             checks.retain(|table, _| used.contains_key(table));
             let is_due = |table: &&Table| {
                 checks.get(*table).is_none_or(|last| {
@@ -96,9 +100,11 @@ impl Node {
             };
             let mut own = self.write_checks().all();
             own.insert(table.place(), Some(problem.text.clone()));
-            let target = self
-                .raft
-                .with_state(|state| state.handover_target(self.raft.id(), &own, &table.place()));
+            let target = self.raft.with_state(|state| {
+                state
+                    .handover()
+                    .handover_target(self.raft.id(), &own, &table.place())
+            });
             let Some(to) = target else { continue };
 
             // The other node's last check may be a minute old. The region may have failed for all nodes since then.
@@ -142,7 +148,7 @@ impl Node {
 }
 
 /// The tables that a leader must measure, and for each whether the log says that it cannot.
-fn used_tables(state: &State, with_tables: &mut Selection) -> BTreeMap<Table, bool> {
+fn used_tables(state: &ClusterState, with_tables: &mut Selection) -> BTreeMap<Table, bool> {
     let mut tables = BTreeMap::new();
     for service in with_tables
         .of(state)
@@ -152,7 +158,7 @@ fn used_tables(state: &State, with_tables: &mut Selection) -> BTreeMap<Table, bo
             .config()
             .regions
             .iter()
-            .filter_map(|region| state.current_sample(service, &region.name).ok());
+            .filter_map(|region| state.gates(service).current_sample(&region.name).ok());
         let is_unmeasured = samples.any(|logged| {
             matches!(logged.sample.replica, Replica::Unknown(_))
                 || matches!(logged.sample.lag, Lag::Unknown(_))

@@ -1,4 +1,4 @@
-//! Announces, holds off and takes the cluster version of this release. `core/state/version.rs` decides when.
+//! Announces, holds off and takes the cluster version of this release. `rules/state/version.rs` decides when.
 
 use std::sync::Arc;
 
@@ -7,11 +7,12 @@ use tracing::info;
 use super::Node;
 use super::cluster::SILENT;
 use quorate_api::cluster::{ClusterError, VersionChange};
-use quorate_core::{
-    Action, Actor, ClusterVersion, Holder, Response, Topic, Version, VersionProgress, millis,
-};
 use quorate_leader::LeadershipLost;
 use quorate_proto::v1;
+use quorate_rules::{
+    Action, Actor, ClusterVersion, Holder, Response, Topic, Version, VersionProgress, millis,
+};
+use quorate_telling::{ClusterState, describe_version};
 
 const MAY_MOVE: &str = "Traffic can move then if a server is dead or degraded: `quoratectl cluster version` names the moves";
 
@@ -39,7 +40,7 @@ impl Node {
                     VersionProgress::OnTrial { remaining } => Some(millis(remaining)),
                     _ => None,
                 },
-                summary: progress.describe(current),
+                summary: describe_version(&progress, current),
             })
         })
     }
@@ -47,7 +48,7 @@ impl Node {
     /// The text of the notice, while the cluster is on its way to take the version by itself.
     pub(super) fn version_news(&self) -> Option<String> {
         let progress = self.version_progress();
-        self.raft.with_state(|state| {
+        self.raft.with_machine(|state: &ClusterState| {
             let is_news = match progress {
                 VersionProgress::OnTrial { .. } => true,
                 // A notice ends only when its condition is known to be over (invariant 17).
@@ -59,7 +60,15 @@ impl Node {
                 | VersionProgress::Mixed(_)
                 | VersionProgress::Held { .. } => false,
             };
-            is_news.then(|| format!("{}. {MAY_MOVE}", progress.describe(state.version())))
+            let text = describe_version(&progress, state.version());
+            let may_move = !state.version().number.places_targets();
+            is_news.then(|| {
+                if may_move {
+                    format!("{text}. {MAY_MOVE}")
+                } else {
+                    text
+                }
+            })
         })
     }
 
@@ -89,7 +98,7 @@ impl Node {
             reason,
             description: self
                 .raft
-                .with_state(|state| progress.describe(state.version())),
+                .with_state(|state| describe_version(&progress, state.version())),
         };
 
         let action = match (change, &progress) {

@@ -1,7 +1,8 @@
 //! Which notices a channel gets, and as what message.
 
 use super::{Channel, Message, Target};
-use quorate_core::{Audience, ClusterId, Notice, Occasion, State, Summary, Topic};
+use quorate_rules::{ClusterId, Occasion, Topic};
+use quorate_telling::{Audience, ClusterState, Notice, NoticeTopic, Summary, TopicMeaning};
 
 impl Channel {
     /// Whether it gets the notices of each service, and no summaries.
@@ -35,12 +36,8 @@ impl Channel {
     }
 
     fn lists(&self, word: &str) -> bool {
-        // A pager that was set up for the alarms of Quorate 0.2.0 must not miss the later ones.
-        let is_implied = match word {
-            "no-writes" | "high-ttl" => self.lists("stuck"),
-            "overload" => self.lists("blocked"),
-            _ => false,
-        };
+        let older = NoticeTopic::named(word).and_then(|topic| topic.implied_by);
+        let is_implied = older.is_some_and(|older| self.lists(older));
         is_implied
             || self
                 .config()
@@ -53,7 +50,7 @@ impl Channel {
     pub fn message_in(
         &self,
         cluster: &ClusterId,
-        state: &State,
+        state: &ClusterState,
         notice: &Notice,
     ) -> Option<Message> {
         let origin = |index| format!("{cluster}-{}", state.origin_of(index));
@@ -127,7 +124,7 @@ impl Channel {
         // The topic decides the severity, which an update must not lower. `switch` has the lowest.
         let had =
             |word: &str| summary.topics.contains(word) || summary.earlier_topics.contains(word);
-        let topics = Topic::WORDS
+        let topics = NoticeTopic::words()
             .into_iter()
             .filter(|word| had(word) && wants(word));
         Some(Message {

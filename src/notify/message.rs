@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use quorate_base::http;
-use quorate_core::{NodeId, printable};
+use quorate_rules::{NodeId, printable};
 
 /// One message to people.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize)]
@@ -16,7 +16,7 @@ pub struct Message {
     pub subject: String,
     /// Whether it is over.
     pub is_over: bool,
-    /// What it is about: one of [`quorate_core::Topic::WORDS`], or `test`.
+    /// What it is about: one of [`quorate_telling::NoticeTopic::words`], or `test`.
     pub topic: &'static str,
     /// The service that it is about.
     pub service: Option<String>,

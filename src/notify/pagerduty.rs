@@ -5,7 +5,8 @@ use serde_json::json;
 use super::Message;
 use super::text::shorten;
 use quorate_base::secret::Secret;
-use quorate_core::ClusterId;
+use quorate_rules::ClusterId;
+use quorate_telling::{NoticeTopic, Urgency};
 
 /// The longest summary of an alert of `PagerDuty`, in bytes.
 const SUMMARY_LIMIT: usize = 1_024;
@@ -15,11 +16,11 @@ pub(super) fn event(
     cluster: &ClusterId,
     message: &Message,
 ) -> serde_json::Value {
-    let severity = match message.topic {
-        "stuck" | "blocked" | "no-writes" | "overload" => "critical",
-        "switch" | "frozen" | "drain" | "certificate" | "channel" | "version" | "watchdog"
-        | "high-ttl" | "test" => "warning",
-        _ => "error",
+    let severity = match NoticeTopic::named(message.topic).map(|topic| topic.urgency) {
+        Some(Urgency::Critical) => "critical",
+        Some(Urgency::Error) => "error",
+        // A test has no topic of its own.
+        Some(Urgency::Warning) | None => "warning",
     };
     let mut event = json!({
         "routing_key": routing_key.expose(),

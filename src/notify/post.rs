@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{Channel, Message, SendError, TIMEOUT, Target, pagerduty};
 use quorate_base::secret::Secret;
 use quorate_base::{http, process, signature};
-use quorate_core::{ClusterId, NodeId, excerpt, printable};
+use quorate_rules::{ClusterId, NodeId, excerpt, printable};
 
 impl Channel {
     /// Sends a test message. At `PagerDuty` it opens an alert and resolves it.

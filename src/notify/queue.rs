@@ -6,7 +6,7 @@
 use std::slice;
 
 use super::{Channel, Message, SendError};
-use quorate_core::ClusterId;
+use quorate_rules::ClusterId;
 
 /// How far a channel has come in its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::text::{pack, shorten, without_any_markup, without_markup};
 use super::{Mailer, Message};
 use quorate_base::http::{BaseUrl, BaseUrlError};
 use quorate_base::secret::Secret;
-use quorate_core::ClusterId;
+use quorate_rules::ClusterId;
 
 /// The longest post to a chat, in bytes. It is Discord's limit, the lowest among the chats.
 const CHAT_LIMIT: usize = 2_000;

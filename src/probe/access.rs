@@ -20,7 +20,7 @@ use quorate_base::settings::secret::{is_written, secret};
 use quorate_base::settings::{Table, Value, absolute};
 use quorate_base::tls::pem;
 use quorate_base::url::{self, Url};
-use quorate_core::{AccessName, Check, DomainName, Target};
+use quorate_rules::{AccessName, Check, DomainName, Target};
 
 /// The authority that every node has: the system's own store.
 pub const SYSTEM_CA: &str = "system";

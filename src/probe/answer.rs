@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use quorate_core::{WarningKind, Warnings, clip};
+use quorate_rules::{WarningKind, Warnings, clip};
 
 /// The longest part of a body or TCP answer that is read, in bytes.
 pub const BODY_LIMIT: usize = 64 * 1024;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::access::Binding;
 use quorate_base::url::{self, Url};
-use quorate_core::Check;
+use quorate_rules::Check;
 
 /// What a binding asks of a probe.
 #[derive(Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use super::http::{KeptRequest, ParseJson};
 use super::own_trouble::missing_route;
 use super::route::{self, Route};
 use super::{database, dns, dynamodb, grpc, http, tcp};
-use quorate_core::{
+use quorate_rules::{
     Check, Family, HttpCheck, Observation, Probe, RegionName, WarningKind, human_duration,
 };
 

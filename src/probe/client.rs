@@ -12,7 +12,7 @@ use super::tls::TlsClients;
 use crate::access::ProbeAccess;
 use crate::networks::Networks;
 use quorate_aws::dynamodb::DynamoDb;
-use quorate_core::{ActionAnswer, ActionCall, Probe};
+use quorate_rules::{ActionAnswer, ActionCall, Probe};
 
 /// The resolver, the credentials and the `DynamoDB` client of all probes.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use super::answer::{Failure, Progress, Stage};
 use super::route::Route;
 use super::{own_trouble, tls};
 use quorate_base::runtime::{self, Connection};
-use quorate_core::{Target, Tls};
+use quorate_rules::{Target, Tls};
 
 /// How long an attempt runs alone before the next address is tried in parallel (RFC 8305 §5, "Connection Attempt Delay").
 const HEAD_START: Duration = Duration::from_millis(250);

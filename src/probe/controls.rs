@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{check::probe_once, client::Client};
-use quorate_core::{Outcome, Probe};
+use quorate_rules::{Outcome, Probe};
 
 /// How many successes in a row a control needs to count as working, once the node has been blind.
 const RISE: u32 = 2;

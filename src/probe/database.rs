@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 
 use super::answer::{Answer, Failure};
 use super::client::Client;
-use quorate_core::{ActionAnswer, ActionCall, DatabaseCheck, RuleOutcome};
+use quorate_rules::{ActionAnswer, ActionCall, DatabaseCheck, RuleOutcome};
 
 /// Calls the node's actions.
 pub(super) struct ActionCaller(

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::answer::{Answer, Failure, Progress, Stage, quote};
 use super::connect::refusal;
 use super::route::Route;
-use quorate_core::{DnsCheck, RecordType, RecordValue};
+use quorate_rules::{DnsCheck, RecordType, RecordValue};
 
 /// How long to wait before a query over UDP is repeated, so that one lost packet does not count as an outage.
 const RESEND: Duration = Duration::from_millis(400);

@@ -11,7 +11,7 @@ use super::answer::{Answer, Failure, Progress, Stage};
 use super::client::Client;
 use super::own_trouble::missing_descriptors;
 use quorate_aws::dynamodb::{KeyValue, Tables};
-use quorate_core::{DynamodbCheck, Scalar};
+use quorate_rules::{DynamodbCheck, Scalar};
 
 /// How long a probe waits for credentials before its own time begins.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use futures::future::AbortHandle;
 use tokio::time::Instant;
 
-use quorate_core::{Observation, Outcome};
+use quorate_rules::{Observation, Outcome};
 
 /// How many probes of one endpoint may overlap.
 const IN_FLIGHT: usize = 4;

@@ -16,7 +16,7 @@ use tonic_health::pb::{
 use super::answer::{Answer, BODY_LIMIT, Failure, Progress, Stage};
 use super::connect::connect;
 use super::route::Route;
-use quorate_core::GrpcCheck;
+use quorate_rules::GrpcCheck;
 
 /// Passes if the service is SERVING.
 pub(super) async fn check(

@@ -46,7 +46,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use self::controls::ControlChange;
-use quorate_core::{Catalogue, EndpointId, NodeId};
+use quorate_rules::{Catalogue, EndpointId, NodeId};
 
 pub use self::check::{probe_once, read_number};
 pub use self::client::Client;

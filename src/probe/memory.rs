@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use quorate_core::{Observation, Outcome, Recent, Tolerance, WINDOWS, WarningKind, Warnings};
+use quorate_rules::{Observation, Outcome, Recent, Tolerance, WINDOWS, WarningKind, Warnings};
 
 /// A warning ends after so many passes without it. It may come from one of several servers.
 const WARNING_PASSES: u32 = 10;

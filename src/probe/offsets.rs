@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::Phase;
-use quorate_core::Endpoint;
+use quorate_rules::Endpoint;
 
 /// The shortest interval. No validated service has a shorter one.
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
@@ -60,7 +60,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use quorate_core::{Check, EndpointId, Probe, Target, TcpCheck};
+    use quorate_rules::{Check, EndpointId, Probe, Target, TcpCheck};
 
     fn endpoint(id: u32, interval: Duration) -> Endpoint {
         let target = Target {

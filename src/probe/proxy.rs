@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::answer::{Failure, Progress, Stage};
 use super::connect::connect_first;
 use quorate_base::runtime::Connection;
-use quorate_core::AccessName;
+use quorate_rules::AccessName;
 
 /// The longest answer to `CONNECT` that is read, in bytes.
 const HEAD_LIMIT: usize = 8 * 1024;

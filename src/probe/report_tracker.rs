@@ -1,7 +1,7 @@
 //! Turns observations into reports, and tracks what the replicated state already knows of them.
 //!
 //! Pure: it takes `Instant`s as data and does no I/O. It never judges: rise, fall and verdicts belong to the state. While the
-//! node is blind, it counts nothing of an endpoint until that has passed `rise` times: then only the controls are cut off. The protocol is that of [`quorate_core::report`]: a report
+//! node is blind, it counts nothing of an endpoint until that has passed `rise` times: then only the controls are cut off. The protocol is that of [`quorate_rules::report`]: a report
 //! builds on the last one that was accepted, or that is expected to be. If the fate of one is unknown, the next is full. News that does
 //! not fit into one report follows in the next.
 //!
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use super::memory::Memory;
 use super::streaks::Streaks;
-use quorate_core::{
+use quorate_rules::{
     ActionChecks, DnsOpinion, Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT,
     Recent, RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, StreakEnd,
     TROUBLES_LIMIT, Thresholds, Timing, Tolerance, Warnings, clean, millis,

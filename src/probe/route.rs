@@ -16,7 +16,7 @@ use super::client::Client;
 use super::proxy::ProxyRoute;
 use super::tls::Alpn;
 use crate::access::{ClientCertificate, Named, Proxy};
-use quorate_core::{Access, AccessName, Check, DomainName, Family, Probe, Target, WarningKind};
+use quorate_rules::{Access, AccessName, Check, DomainName, Family, Probe, Target, WarningKind};
 
 /// How long a probe waits for a lookup while earlier ones have said enough.
 const LOOKUP_PATIENCE: Duration = Duration::from_millis(250);

@@ -35,7 +35,7 @@ use super::flights::{Flights, Landing};
 use super::offsets::{interval, next_after, offset, until_offset};
 use super::{Phase, Shared, check::probe_again, client::Client, http::KeptRequest};
 use quorate_base::runtime::WallClock;
-use quorate_core::{Catalogue, Endpoint, EndpointId, Outcome};
+use quorate_rules::{Catalogue, Endpoint, EndpointId, Outcome};
 
 /// The time between two probes of an endpoint that has no opinion yet.
 const QUICK_INTERVAL: Duration = Duration::from_secs(1);

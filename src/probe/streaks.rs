@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use quorate_core::{
+use quorate_rules::{
     EndpointId, Observation, Outcome, ReportedStreak, StreakEnd, Thresholds, millis,
 };
 

@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::answer::{Answer, BODY_LIMIT, Failure, Progress, Stage};
 use super::connect::connect;
 use super::route::Route;
-use quorate_core::TcpCheck;
+use quorate_rules::TcpCheck;
 
 /// Passes as soon as the answer contains the expected text. Fails if the answer ends or reaches [`BODY_LIMIT`] without it.
 pub(super) async fn check(

@@ -23,7 +23,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use super::answer::{Failure, Progress, Stage, days};
 use crate::access::Named;
 use quorate_base::runtime::{Connection, unix_time};
-use quorate_core::{AccessName, Tls, WarningKind};
+use quorate_rules::{AccessName, Tls, WarningKind};
 
 /// The protocol inside TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,7 +12,7 @@ use super::http::{CallKind, RETRY_AFTER_LIMIT};
 use super::{Finding, ProviderError, Result, subject};
 use quorate_aws::{AwsError, CLOCK_LIMIT, Clock, SET_THE_CLOCK};
 use quorate_base::dns::backoff::Backoff;
-use quorate_core::{RuleOutcome, excerpt};
+use quorate_rules::{RuleOutcome, excerpt};
 
 /// The hint for missing credentials.
 const NO_CREDENTIALS: &str = "give this node credentials: access keys of the provider, a `profile`, or AWS's own chain \

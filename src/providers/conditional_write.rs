@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{ProviderError, Result};
-use quorate_core::{ClusterId, Fence, Part, Record, RecordValue, RrSet, Sabotage, excerpt};
+use quorate_rules::{ClusterId, Fence, Part, Record, RecordValue, RrSet, Sabotage, excerpt};
 
 /// A record and its fence, as the provider has them.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use super::budget::{Account, Budget, Budgets, Limit};
 use super::{BUILDERS, Provider, Providers, Settings};
 use quorate_base::dns::nameservers::NameserverClient;
 use quorate_base::dns::wire::ServerAddress;
-use quorate_core::ProviderName;
+use quorate_rules::ProviderName;
 
 /// One `[provider.<name>]`.
 #[derive(Debug, Clone)]

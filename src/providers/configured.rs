@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::budget::{Budgets, Schedule};
 use super::config::{BuildError, ProviderConfig, build_providers};
 use super::{ConditionalWrite, Provider, ProviderError, Reading, Receipt, Result, for_service};
-use quorate_core::{ProviderName, Record, ServiceName};
+use quorate_rules::{ProviderName, Record, ServiceName};
 
 /// The providers that a node is configured for. Clones see the same ones.
 #[derive(Debug, Clone)]

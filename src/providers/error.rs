@@ -6,7 +6,7 @@ use aws_smithy_types::error::operation::BuildError;
 
 use super::budget::Postponed;
 use super::http::CallKind;
-use quorate_core::Record;
+use quorate_rules::Record;
 
 pub type Result<T, E = ProviderError> = std::result::Result<T, E>;
 

@@ -3,7 +3,7 @@
 //! Such a write deletes a fence that nobody has written. It never adds the same fence again: a provider may skip a pair that modifies
 //! nothing, and would then apply the rest.
 
-use quorate_core::RecordType;
+use quorate_rules::RecordType;
 
 /// A text that no fence has, whatever is written at the same time. Each call returns another one.
 pub(super) fn unwritten_text() -> String {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::budget::{Budget, CheckPrice, Plan, cost_finding};
 use super::{Configured, Grade, ProviderError, Providers, Reading, Result};
-use quorate_core::{
+use quorate_rules::{
     DomainName, ProviderName, Record, RegionName, RrSet, RuleOutcome, Service, ServiceName,
     clock_difference,
 };

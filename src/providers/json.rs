@@ -2,7 +2,7 @@
 
 use serde::de::DeserializeOwned;
 
-use quorate_core::excerpt;
+use quorate_rules::excerpt;
 
 /// Why an answer cannot be decoded, in one short line.
 #[derive(Debug, thiserror::Error)]

@@ -9,7 +9,7 @@ use super::http::BaseUrl;
 use super::{Grant, KINDS, Provider};
 use quorate_base::secret::Environment;
 use quorate_base::settings::Table;
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 /// One `type` of `[provider.NAME]`.
 #[derive(Debug, Clone, Copy)]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::budget::{Budget, CheckPrice, Prices};
 use super::inspect::{Finding, Grant, subject};
 use super::{ConditionalWrite, Reading, Result};
-use quorate_core::{Record, RegionName, RrSet, ServiceName};
+use quorate_rules::{Record, RegionName, RrSet, ServiceName};
 
 /// How long each call to a provider may take, unless configured.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -99,7 +99,7 @@ pub trait Provider: Send + Sync + fmt::Debug {
         true
     }
 
-    /// Whether the record can have [parts](quorate_core::Part): other values for a part of the traffic.
+    /// Whether the record can have [parts](quorate_rules::Part): other values for a part of the traffic.
     fn supports_weights(&self, _: &Record) -> bool {
         false
     }

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 
 use super::{ConditionalWrite, Reading, Receipt, Result};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 /// A write that has passed all of Quorate's own checks. It is sent when it is awaited, and never if it is dropped.
 pub type HeldWrite<'a> = BoxFuture<'a, Result<Receipt>>;

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::{ProviderError, Result};
-use quorate_core::DomainName;
+use quorate_rules::DomainName;
 
 /// How long a call waits for more requests.
 #[derive(Debug, Clone, Copy)]

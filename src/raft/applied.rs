@@ -1,5 +1,6 @@
 //! The state after an entry, with what consensus needs to know about it, and its form as a snapshot.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor, Read, Seek, Write};
 
@@ -14,16 +15,20 @@ use super::types::{
     Entry, LogId, LoggedCommand, Membership, SnapshotMeta, StoredMembership, position,
 };
 use super::wire;
-use quorate_core::Sabotage;
-use quorate_core::{Action, Command, NodeId, Position, Response, Site, State, StoreMark};
 use quorate_proto::raft as pb;
+use quorate_rules::{
+    Action, Command, Machine, MachineType, NodeId, Position, Response, Sabotage, Site, State,
+    StoreMark,
+};
+use quorate_stored::cbor;
 use quorate_stored::recording::{Record, Recorder};
 use quorate_stored::upgrade::{EARLIER_FORMAT, EarlierState, UpgradeError};
 
 /// The state after an entry, with what openraft needs to know about it.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct AppliedState {
-    pub(super) state: State,
+    pub(super) machine: Box<dyn Machine>,
+    pub(super) machine_type: MachineType,
     era: Era,
     pub(super) last: Option<LogId>,
     pub(super) membership: StoredMembership,
@@ -34,12 +39,11 @@ pub(super) struct AppliedState {
 }
 
 /// Whose rules apply the log.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 enum Era {
     /// No command was applied. A new node may join a cluster of any release.
-    #[default]
     Unknown,
-    /// An earlier release's. Its state is the true one, and `AppliedState::state` only shows it.
+    /// An earlier release's. Its state is the true one, and `AppliedState::machine` only shows it.
     Earlier {
         state: EarlierState,
         /// Whether the view may differ from a conversion in more than observations.
@@ -58,6 +62,22 @@ pub(super) enum ApplyError {
 }
 
 impl AppliedState {
+    pub(super) fn new(machine_type: MachineType) -> Self {
+        Self {
+            machine: (machine_type.empty)(),
+            machine_type,
+            era: Era::Unknown,
+            last: None,
+            membership: StoredMembership::default(),
+            removed: BTreeSet::new(),
+            stores: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn state(&self) -> &State {
+        self.machine.rules()
+    }
+
     pub(super) fn apply(
         &mut self,
         entry: Entry,
@@ -73,11 +93,11 @@ impl AppliedState {
         self.last = Some(entry.log_id);
 
         // The recorder may have to copy the state before the entry changes it.
-        let recorder = recorder.filter(|recorder| recorder.prepare(at, &self.state));
+        let recorder = recorder.filter(|recorder| recorder.prepare(at, self.state()));
         let record = match entry.payload {
             EntryPayload::Normal(LoggedCommand::Current(logged)) => {
                 self.note_stores(&logged.command);
-                let response = self.state.apply(at, &logged.command);
+                let response = self.machine.apply(at, &logged.command);
                 if let Some(recorder) = recorder {
                     recorder.record_command(at, logged.cbor.clone());
                 }
@@ -86,7 +106,7 @@ impl AppliedState {
             // Only the leader that proposed a command waits for its response, and that is a node of the earlier release.
             EntryPayload::Normal(LoggedCommand::Earlier(command)) => self.follow(at, &command)?,
             EntryPayload::Blank => {
-                self.state.enter_term(at);
+                self.machine.rules_mut().enter_term(at);
                 if let Era::Earlier { state, .. } = &mut self.era {
                     state.enter_term(at);
                 }
@@ -112,7 +132,9 @@ impl AppliedState {
 
     fn change_members(&mut self, id: LogId, membership: Membership) -> Record {
         let voters = voters(&membership);
-        self.state.set_voters(position(id), voters.clone());
+        self.machine
+            .rules_mut()
+            .set_voters(position(id), voters.clone());
         if let Era::Earlier { state, .. } = &mut self.era {
             state.set_voters(position(id), voters.clone());
         }
@@ -131,8 +153,8 @@ impl AppliedState {
     /// Applies a command of an earlier release.
     fn follow(&mut self, at: Position, command: &[u8]) -> Result<Record, ApplyError> {
         if let Era::Unknown = self.era {
-            let state = EarlierState::begin(self.state.position(), self.state.voters().clone());
-            self.state = state.view()?;
+            let state = EarlierState::begin(self.state().position(), self.state().voters().clone());
+            self.machine = view_of(&state, self.machine_type)?;
             self.era = Era::Earlier {
                 state,
                 is_view_stale: false,
@@ -145,16 +167,16 @@ impl AppliedState {
         else {
             return Err(ApplyError::EarlierAfterCurrent(at.index));
         };
-        let entry = state.follow(&mut self.state, at, command)?;
+        let entry = state.follow(self.machine.rules_mut(), at, command)?;
         *is_view_stale |= entry.is_decisive;
         self.note_stores(&entry.command);
-        Ok(Record::followed(at, entry, &self.state))
+        Ok(Record::followed(at, entry, self.state()))
     }
 
     /// Makes today's rules apply from here on.
     pub(super) fn convert(&mut self) -> Result<(), UpgradeError> {
         if let Era::Earlier { state, .. } = &self.era {
-            self.state = state.convert()?;
+            self.machine = with_notices(state.convert()?, state, self.machine_type)?;
         }
         self.era = Era::Current;
         Ok(())
@@ -170,7 +192,7 @@ impl AppliedState {
         matches!(self.era, Era::Current)
     }
 
-    /// Whether `state` needs [`Self::refresh_view`] before it is shown.
+    /// Whether `machine` needs [`Self::refresh_view`] before it is shown.
     pub(super) fn is_view_stale(&self) -> bool {
         matches!(
             self.era,
@@ -181,7 +203,7 @@ impl AppliedState {
         )
     }
 
-    /// Makes `state` show exactly what the earlier release decided.
+    /// Makes `machine` show exactly what the earlier release decided.
     pub(super) fn refresh_view(&mut self) {
         if let Era::Earlier {
             state,
@@ -189,8 +211,8 @@ impl AppliedState {
         } = &mut self.era
             && std::mem::take(is_view_stale)
         {
-            match state.view() {
-                Ok(view) => self.state = view,
+            match view_of(state, self.machine_type) {
+                Ok(view) => self.machine = view,
                 Err(why) => error!("the state of the earlier release cannot be converted: {why}"),
             }
         }
@@ -199,8 +221,8 @@ impl AppliedState {
     /// SHA-256 over the state's CBOR, in hex. Nodes of an earlier release compute the same until the conversion.
     pub(super) fn hash(&self) -> String {
         match &self.era {
-            Era::Earlier { state, .. } => wire::cbor_hash(state),
-            Era::Unknown | Era::Current => wire::cbor_hash(&self.state.hashed()),
+            Era::Earlier { state, .. } => wire::hash(&|out| cbor::write(state, out)),
+            Era::Unknown | Era::Current => wire::hash(&|out| self.machine.write_hashed(out)),
         }
     }
 
@@ -216,7 +238,7 @@ impl AppliedState {
         let mut bytes = Vec::new();
         let length = self
             .write_to(&mut Cursor::new(&mut bytes))
-            .expect("the core's types serialise");
+            .expect("the rules' types serialise");
         bytes.truncate(usize::try_from(length).unwrap_or(usize::MAX));
         bytes.into()
     }
@@ -237,36 +259,39 @@ impl AppliedState {
         };
         match &self.era {
             Era::Earlier { state, .. } => {
-                snapshot_frame::write(out, EARLIER_FORMAT, message, state)
+                snapshot_frame::write(out, EARLIER_FORMAT, message, &|out| cbor::write(state, out))
             }
             Era::Unknown | Era::Current => {
-                snapshot_frame::write(out, Kind::Snapshot.version(), message, &self.state.stored())
+                snapshot_frame::write(out, Kind::Snapshot.version(), message, &|out| {
+                    self.machine.write_stored(out)
+                })
             }
         }
     }
 
     /// Reads and checks a snapshot of any released format.
-    pub(super) fn decode(bytes: &Bytes) -> Result<Self, Unreadable> {
+    pub(super) fn decode(bytes: &Bytes, machine_type: MachineType) -> Result<Self, Unreadable> {
         let payload = bytes.slice_ref(format::read_frame(Kind::Snapshot, bytes)?);
         let message = pb::SnapshotFile::decode(payload).map_err(Unreadable::damaged)?;
-        let (state, era) = if format::frame_version(bytes) == EARLIER_FORMAT {
+        let (machine, era) = if format::frame_version(bytes) == EARLIER_FORMAT {
             let state = EarlierState::decode(&message.state)?;
             (
-                state.view()?,
+                view_of(&state, machine_type)?,
                 Era::Earlier {
                     state,
                     is_view_stale: false,
                 },
             )
         } else {
-            let mut state: State =
-                wire::from_cbor("state", &message.state).map_err(Unreadable::unknown)?;
+            let mut machine = wire::machine_from_cbor(&message.state, machine_type)
+                .map_err(Unreadable::unknown)?;
+            let state = machine.rules_mut();
             state.check().map_err(Unreadable::Damaged)?;
             if Sabotage::DamagedSnapshots.active() {
                 let voters = state.voters().clone().into_iter().skip(1).collect();
                 state.set_voters(state.position(), voters);
             }
-            (state, Era::Current)
+            (machine, Era::Current)
         };
         let membership =
             wire::stored_membership_from_proto(message.membership_at, message.membership)?;
@@ -277,7 +302,8 @@ impl AppliedState {
             ))
         };
         Ok(Self {
-            state,
+            machine,
+            machine_type,
             era,
             last: message.last.map(wire::log_id_from_proto),
             membership,
@@ -291,4 +317,31 @@ impl AppliedState {
 fn voters(membership: &Membership) -> BTreeMap<NodeId, Site> {
     let with_site = |id: NodeId| Some((id, membership.get_node(&id)?.site.clone()));
     membership.voter_ids().filter_map(with_site).collect()
+}
+
+fn view_of(
+    earlier: &EarlierState,
+    machine_type: MachineType,
+) -> Result<Box<dyn Machine>, UpgradeError> {
+    with_notices(earlier.view()?, earlier, machine_type)
+}
+
+fn with_notices(
+    converted: State,
+    earlier: &EarlierState,
+    machine_type: MachineType,
+) -> Result<Box<dyn Machine>, UpgradeError> {
+    (machine_type.convert)(converted, earlier.notices().as_deref()).map_err(|error| {
+        UpgradeError::Unknown {
+            what: "state",
+            why: error.to_string(),
+        }
+    })
+}
+
+pub(super) fn downcast<M: Machine>(machine: &dyn Machine) -> &M {
+    let machine: &dyn Any = machine;
+    machine
+        .downcast_ref()
+        .expect("a program has one type of machine")
 }

@@ -3,7 +3,7 @@
 //! A backup is the whole state as one node had it. A surviving node has such a state itself. Either becomes the snapshot in the store
 //! of a node that does not run. This node is then the only member, and others are added as usual.
 //!
-//! A restored cluster is a new [`Incarnation`](quorate_core::Incarnation). Nodes of the old one may come back:
+//! A restored cluster is a new [`Incarnation`](quorate_rules::Incarnation). Nodes of the old one may come back:
 //!
 //! * Its epochs begin above theirs, so DNS providers refuse their writes.
 //! * Its terms begin above theirs, so it refuses their messages. They refuse its own, because no honest term rises so far.
@@ -16,13 +16,15 @@ use bytes::Bytes;
 use openraft::{EntryPayload, RaftLogReader, storage::RaftLogStorage};
 use prost::Message;
 
-use super::applied::AppliedState;
+use super::applied::{AppliedState, downcast};
 use super::store::format::{self, FormatError, Kind, Unreadable};
 use super::store::{LogStore, OpenError, PendingUpgrade, files};
 use super::types::{Entry, Membership, Vote, log_id, position};
 use super::{Member, OpenedStore, state_machine};
-use quorate_core::{Actor, AuditAction, ClusterId, NodeId, Position, Stamp, State};
 use quorate_proto::raft as pb;
+use quorate_rules::{
+    Actor, AuditAction, ClusterId, Machine, MachineType, NodeId, Position, Stamp, State,
+};
 use quorate_stored::checksummed::Written;
 
 /// The number of `BackupFile::snapshot`, its last field.
@@ -92,7 +94,7 @@ impl Backup {
     }
 
     /// Reads a file of any released format, and checks all of it.
-    pub fn decode(file: &[u8]) -> Result<Self, BackupError> {
+    pub fn decode(file: &[u8], machine_type: MachineType) -> Result<Self, BackupError> {
         if !file.starts_with(&Kind::Backup.magic()) {
             return Err(BackupError::OtherFile);
         }
@@ -105,10 +107,10 @@ impl Backup {
         let read = || -> Result<Self, Unreadable> {
             let file = pb::BackupFile::decode(payload).map_err(Unreadable::damaged)?;
             let cluster = file.cluster.parse().map_err(Unreadable::damaged)?;
-            let mut applied = AppliedState::decode(&file.snapshot)?;
+            let mut applied = AppliedState::decode(&file.snapshot, machine_type)?;
             applied.convert()?;
             applied
-                .state
+                .state()
                 .version()
                 .check()
                 .map_err(Unreadable::unknown)?;
@@ -119,7 +121,12 @@ impl Backup {
 
     /// What the cluster had agreed on.
     pub fn state(&self) -> &State {
-        &self.applied.state
+        self.applied.state()
+    }
+
+    /// The same with all that follows the rules. Panics unless `M` is the type that it was read with.
+    pub fn machine<M: Machine>(&self) -> &M {
+        downcast(self.applied.machine.as_ref())
     }
 
     /// The last entry that it contains.
@@ -153,16 +160,16 @@ impl Backup {
             reason,
             now,
         } = restoration;
-        let incarnation = applied.state.next_incarnation(now);
+        let incarnation = applied.state().next_incarnation(now);
         let term = incarnation.start().max(voted).max(last.term) + 1;
         let at = log_id(term, last.index + 1);
         let stamp = Stamp {
-            at: applied.state.log_time(),
+            at: applied.state().log_time(),
             wall: now,
             term,
             index: at.index(),
         };
-        applied.state.restore(
+        applied.machine.restore(
             incarnation,
             stamp,
             &by,
@@ -215,14 +222,14 @@ pub struct Restoration {
 
 impl StoppedNode {
     /// Opens and checks the store. No other process may use it until this value is dropped.
-    pub fn open(dir: &Path) -> Result<Self, OpenError> {
+    pub fn open(dir: &Path, machine_type: MachineType) -> Result<Self, OpenError> {
         let OpenedStore {
             cluster,
             node,
             log,
             state_machine,
             upgrade,
-        } = OpenedStore::open(dir)?;
+        } = OpenedStore::open(dir, machine_type)?;
         Ok(Self {
             cluster,
             id: node,
@@ -268,13 +275,14 @@ impl StoppedNode {
 
 #[cfg(test)]
 mod tests {
+    use crate::rules_only::RULES_ONLY;
     use openraft::storage::RaftLogStorageExt;
 
     use super::*;
     use crate::create_store;
     use crate::store::StoreDir;
     use crate::types::LoggedCommand;
-    use quorate_core::{Action, Command, Freeze, Incarnation, LogTime};
+    use quorate_rules::{Action, Command, Freeze, Incarnation, LogTime};
 
     fn restoration(now: u64) -> Restoration {
         let member = Member {
@@ -300,7 +308,7 @@ mod tests {
         let cluster = "test".parse().unwrap();
         create_store(dir.path(), &cluster, 1).unwrap();
         assert!(
-            StoppedNode::open(dir.path())
+            StoppedNode::open(dir.path(), RULES_ONLY)
                 .unwrap()
                 .own_state(0)
                 .await
@@ -345,7 +353,7 @@ mod tests {
         let mut first = Incarnation(0);
         // The second time, the clock is wrong.
         for now in [1_766_440_123_456, 1_000] {
-            let mut node = StoppedNode::open(dir.path()).unwrap();
+            let mut node = StoppedNode::open(dir.path(), RULES_ONLY).unwrap();
             let own = node.own_state(now).await.unwrap().unwrap();
             assert!(
                 own.state()
@@ -358,7 +366,7 @@ mod tests {
                 own.state().freeze()
             );
             node.restore(own, restoration(now)).await.unwrap();
-            let restored = StoppedNode::open(dir.path())
+            let restored = StoppedNode::open(dir.path(), RULES_ONLY)
                 .unwrap()
                 .own_state(now)
                 .await

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use super::pace::LONGEST_WAIT;
 use super::types::Vote;
 use super::{Leadership, Raft, lease};
-use quorate_core::NodeId;
+use quorate_rules::NodeId;
 
 /// How often failed elections double the step.
 const DOUBLINGS: u32 = 4;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::{store::OpenError, types::Member};
 use quorate_base::tls::Identity;
-use quorate_core::NodeId;
+use quorate_rules::NodeId;
 
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]

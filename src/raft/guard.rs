@@ -18,7 +18,7 @@ use tonic::Status;
 
 use super::types::{LogId, TypeConfig, Vote};
 use super::{ANSWER_TIMEOUT, Leadership, Member, Raft, lease, peer_status};
-use quorate_core::NodeId;
+use quorate_rules::NodeId;
 
 /// How far a message may raise the term. An election raises it by one.
 const TERM_STEP: u64 = 1_000_000;

@@ -18,6 +18,8 @@ mod peer_status;
 mod peers;
 mod proof;
 mod roll_call;
+#[cfg(any(test, feature = "testing"))]
+mod rules_only;
 mod server;
 #[cfg(feature = "testing")]
 #[path = "../../tests/simulation/raft_log.rs"]
@@ -70,8 +72,10 @@ pub use self::types::Member;
 use self::types::{CommittedLeaderId, LogId, StoredMembership, TypeConfig, position};
 pub use self::upgrade::Upgrade;
 use quorate_base::tls::{Identity, PeerTls};
-use quorate_core::{ClusterId, Command, NodeId, Position, Response, State, millis};
 use quorate_proto::raft::peer_service_server::{PeerService, PeerServiceServer};
+use quorate_rules::{
+    ClusterId, Command, Machine, MachineType, NodeId, Position, Response, State, millis,
+};
 use quorate_stored::recording::Recorder;
 
 /// How long a peer may take to answer or to accept a connection before it counts as unreachable.
@@ -102,6 +106,8 @@ pub struct Options {
     pub snapshot_every: u64,
     /// Addresses of peers that replace those in the membership, for tunnels and NAT.
     pub routes: BTreeMap<NodeId, String>,
+    /// What the log is applied to.
+    pub machine_type: MachineType,
     /// Records all applied entries.
     pub history: Option<Arc<Recorder>>,
 }
@@ -143,13 +149,13 @@ struct OpenedStore {
 }
 
 impl OpenedStore {
-    fn open(path: &Path) -> Result<Self, OpenError> {
+    fn open(path: &Path, machine_type: MachineType) -> Result<Self, OpenError> {
         let dir = StoreDir::open(path)?;
         let cluster = dir.cluster.clone();
         let node = dir.node;
         let upgrade = dir.begin_upgrade()?;
         let log = LogStore::open(dir)?;
-        let state_machine = StateMachine::open(path, log.purged())?;
+        let state_machine = StateMachine::open(path, log.purged(), machine_type)?;
         Ok(Self {
             cluster,
             node,
@@ -169,6 +175,7 @@ impl Raft {
     }
 
     async fn open_and_join(options: Options) -> Result<Self, StartError> {
+        let machine_type = options.machine_type;
         #[cfg(feature = "testing")]
         if let Some(disk) = simulated::Disk::at(&options.data) {
             let (cluster, node) = disk.owner();
@@ -179,7 +186,7 @@ impl Raft {
                 node,
                 disk.log(),
                 disk.writes(),
-                disk.state_machine(),
+                disk.state_machine(machine_type),
                 released,
             )
             .await;
@@ -187,7 +194,7 @@ impl Raft {
         let data = options.data.clone();
         let configured = options.node;
         let opened = tokio::task::spawn_blocking(move || -> Result<_, OpenError> {
-            let mut store = OpenedStore::open(&data)?;
+            let mut store = OpenedStore::open(&data, machine_type)?;
             // The store of another node is refused below, and must stay as it is.
             if let Some(upgrade) = store.upgrade.take()
                 && store.node == configured
@@ -389,6 +396,13 @@ impl Raft {
     /// Reads the applied state. No entry is applied while `read` runs, so it must be quick and must not wait.
     pub fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
         self.0.state_machine.with_state(read)
+    }
+
+    /// The same with all that follows the rules. Panics unless `M` is the [type](Options::machine_type) that it was started with.
+    pub fn with_machine<M: Machine, R>(&self, read: impl FnOnce(&M) -> R) -> R {
+        self.0
+            .state_machine
+            .with_machine(|machine| read(applied::downcast(machine)))
     }
 
     /// The position of the last applied entry. It changes after each batch.

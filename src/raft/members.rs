@@ -14,7 +14,7 @@ use super::{
     ANSWER_TIMEOUT, BATCH, Member, MemberError, MemberStatus, NotLeader, OUTCOME_TIMEOUT, Raft,
     known_leader,
 };
-use quorate_core::{MembershipChange, NodeId, Sabotage};
+use quorate_rules::{MembershipChange, NodeId, Sabotage};
 
 /// How long a replacement waits for the new member to catch up.
 const CATCH_UP: Duration = Duration::from_secs(45);

@@ -34,8 +34,8 @@ use super::types::{Member, TypeConfig, Vote};
 use super::wire::{self, AppendResult, TransferResult, WireError};
 use super::{guard, lease};
 use quorate_base::runtime::aside_now;
-use quorate_core::{NodeId, StoreMark, innermost};
 use quorate_proto::raft as pb;
+use quorate_rules::{NodeId, StoreMark, innermost};
 
 /// After a stream, openraft needs a moment to decide on the next one. Without this pause a new leader often sends the commit index
 /// alone, and its next entries wait a round trip for that answer.

@@ -33,8 +33,8 @@ use super::store::syncs::DurableWrites;
 use super::types::Member;
 use super::version::Trial;
 use super::{ANSWER_TIMEOUT, Raft, wire};
-use quorate_core::{ClusterVersion, NodeId, Sabotage, StoreMark, Version, clean, millis};
 use quorate_proto::raft as pb;
+use quorate_rules::{ClusterVersion, NodeId, Sabotage, StoreMark, Version, clean, millis};
 use quorate_stored::upgrade::FORMAT;
 
 /// The release of this program.

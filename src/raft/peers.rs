@@ -25,9 +25,9 @@ use super::{
 };
 use quorate_base::runtime;
 use quorate_base::tls::{PeerTls, node_name};
-use quorate_core::{NodeId, Position, Report};
 use quorate_proto::raft as pb;
 use quorate_proto::raft::peer_service_client::PeerServiceClient;
+use quorate_rules::{NodeId, Position, Report};
 
 /// The longest message between nodes, in bytes: more than a batch of entries plus one entry of the greatest length.
 pub(crate) const MAX_MESSAGE: usize = 4 * 1024 * 1024;

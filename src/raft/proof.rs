@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::pace::LONGEST_WAIT;
 use super::types::position;
 use super::{ANSWER_TIMEOUT, NotLeader, OUTCOME_TIMEOUT, Raft, known_leader, lease};
-use quorate_core::NodeId;
+use quorate_rules::NodeId;
 
 /// Proof that this node was the leader at some time during [`Raft::confirm`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::pace::LONGEST_WAIT;
 use super::{ANSWER_TIMEOUT, MemberError, OUTCOME_TIMEOUT, Raft};
-use quorate_core::NodeId;
+use quorate_rules::NodeId;
 
 /// A slow disk's syncs all take about as long. If one takes this much longer during the roll call, the disk hangs.
 const HANGING: Duration = Duration::from_secs(3);
@@ -55,7 +55,9 @@ impl Raft {
     /// Whether one of these nodes reaches so many of them. Their reports may lag behind a restart, so this waits a moment.
     async fn could_elect(&self, nodes: &[NodeId], needed: usize) -> bool {
         let could_lead = |leader: &NodeId| {
-            let reached = |id: &&NodeId| self.with_state(|state| state.are_linked(*leader, **id));
+            let reached = |id: &&NodeId| {
+                self.with_state(|state| state.electorate().are_linked(*leader, **id))
+            };
             nodes.iter().filter(reached).count() >= needed
         };
         let mut applied = self.applied();

@@ -22,10 +22,10 @@ use super::wire::{self, WireError};
 use super::{Raft, lease, snapshot, state_machine};
 use quorate_base::runtime::aside_now;
 use quorate_base::tls::{Identity, caller_identity};
-use quorate_core::{NodeId, Position, Report, millis};
 use quorate_proto::raft as pb;
 use quorate_proto::raft::peer_service_server::{PeerService, PeerServiceServer};
 use quorate_proto::{Messages, Reply};
+use quorate_rules::{NodeId, Position, Report, millis};
 
 /// How long the next part of a snapshot may take.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
@@ -257,7 +257,8 @@ impl PeerService for PeerServer {
             self.raft.check_snapshot_sender(caller, vote)
         })
         .await?;
-        let snapshot = aside_now(move || snapshot::decode(bytes))
+        let machine_type = self.raft.0.state_machine.machine_type();
+        let snapshot = aside_now(move || snapshot::decode(bytes, machine_type))
             .await
             .map_err(|e| Status::data_loss(format!("the snapshot: {e}")))?;
         let last = snapshot

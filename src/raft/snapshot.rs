@@ -16,6 +16,7 @@ use super::store::files::{self, NewFile};
 use super::store::format::{self, Kind, Unreadable};
 use super::types::{SnapshotMeta, TypeConfig};
 use quorate_base::runtime::aside_now;
+use quorate_rules::MachineType;
 
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
@@ -35,8 +36,8 @@ pub(crate) struct OpenFile {
 }
 
 /// Checks a snapshot as a whole. This takes long.
-pub(crate) fn decode(bytes: Bytes) -> Result<Snapshot, Unreadable> {
-    let applied = AppliedState::decode(&bytes)?;
+pub(crate) fn decode(bytes: Bytes, machine_type: MachineType) -> Result<Snapshot, Unreadable> {
+    let applied = AppliedState::decode(&bytes, machine_type)?;
     Ok(Snapshot {
         meta: applied.meta(),
         snapshot: SnapshotData::Decoded(bytes, Box::new(applied)),
@@ -102,12 +103,15 @@ impl SnapshotData {
     }
 
     /// The bytes and their state. Blocks.
-    pub(super) fn into_decoded(self) -> io::Result<(Bytes, AppliedState)> {
+    pub(super) fn into_decoded(
+        self,
+        machine_type: MachineType,
+    ) -> io::Result<(Bytes, AppliedState)> {
         if let Self::Decoded(bytes, applied) = self {
             return Ok((bytes, *applied));
         }
         let bytes = self.read(0, usize::MAX)?;
-        let applied = AppliedState::decode(&bytes).map_err(invalid_data)?;
+        let applied = AppliedState::decode(&bytes, machine_type).map_err(invalid_data)?;
         Ok((bytes, applied))
     }
 }
@@ -116,7 +120,7 @@ impl SnapshotData {
 pub(super) enum SnapshotStorage {
     File(Arc<SnapshotFile>),
     #[cfg(feature = "testing")]
-    Simulated(super::simulated::SimulatedSnapshot),
+    Simulated(super::simulated::SimulatedSnapshot, MachineType),
 }
 
 impl SnapshotStorage {
@@ -134,13 +138,24 @@ impl SnapshotStorage {
         match self {
             Self::File(file) => {
                 let file = file.clone();
-                aside_now(move || file.replace(applied.meta(), |new| applied.write_to(new))).await
+                aside_now(move || {
+                    let stored = file.replace(applied.meta(), |new| applied.write_to(new))?;
+                    debug_assert!(
+                        stored
+                            .snapshot
+                            .clone()
+                            .into_decoded(applied.machine_type)
+                            .is_ok()
+                    );
+                    Ok(stored)
+                })
+                .await
             }
             #[cfg(feature = "testing")]
-            Self::Simulated(disk) => {
+            Self::Simulated(disk, machine_type) => {
                 let bytes = applied.encode();
                 disk.write(bytes.clone()).await?;
-                decode(bytes).map_err(invalid_data)
+                decode(bytes, *machine_type).map_err(invalid_data)
             }
         }
     }
@@ -155,7 +170,7 @@ impl SnapshotStorage {
                 aside_now(move || file.replace(meta, write).map(drop)).await
             }
             #[cfg(feature = "testing")]
-            Self::Simulated(disk) => disk.write(bytes).await,
+            Self::Simulated(disk, _) => disk.write(bytes).await,
         }
     }
 
@@ -164,7 +179,11 @@ impl SnapshotStorage {
         let current = match self {
             Self::File(file) => file.current().clone(),
             #[cfg(feature = "testing")]
-            Self::Simulated(disk) => disk.read().map(decode).transpose().map_err(invalid_data)?,
+            Self::Simulated(disk, machine_type) => disk
+                .read()
+                .map(|bytes| decode(bytes, *machine_type))
+                .transpose()
+                .map_err(invalid_data)?,
         };
         if let Some(current) = &current {
             current.snapshot.check_if_doubted().await?;
@@ -200,7 +219,7 @@ impl SnapshotFile {
             return Ok(newer.clone());
         }
         let snapshot = SnapshotData::of_file(files::replace_with(&self.path, write)?)?;
-        debug_assert!(snapshot.clone().into_decoded().is_ok());
+
         let new = Snapshot { meta, snapshot };
         *self.current() = Some(new.clone());
         Ok(new)

@@ -26,7 +26,9 @@ use super::types::{
     Entry, LogId, LoggedCommand, SnapshotMeta, StoredMembership, TypeConfig, position,
 };
 use quorate_base::runtime::aside_now;
-use quorate_core::{Action, Holder, NodeId, Position, Response, State, StoreMark};
+use quorate_rules::{
+    Action, Holder, Machine, MachineType, NodeId, Position, Response, State, StoreMark,
+};
 use quorate_stored::recording::Recorder;
 use quorate_stored::upgrade::FORMAT;
 
@@ -48,6 +50,7 @@ pub(crate) struct StateMachine(Arc<Shared>);
 
 struct Shared {
     applied: RwLock<AppliedState>,
+    machine_type: MachineType,
     roster: Mutex<Roster>,
     /// The bytes of all commands that this process has applied.
     applied_bytes: AtomicU64,
@@ -75,7 +78,11 @@ struct Roster {
 
 impl StateMachine {
     /// Starts from the snapshot in `dir`, if there is one. `purged` is the last entry that the log no longer contains.
-    pub(crate) fn open(dir: &Path, purged: Option<LogId>) -> Result<Self, OpenError> {
+    pub(crate) fn open(
+        dir: &Path,
+        purged: Option<LogId>,
+        machine_type: MachineType,
+    ) -> Result<Self, OpenError> {
         let path = dir.join(FILE);
         let io = |source| OpenError::Io {
             dir: dir.to_owned(),
@@ -83,13 +90,16 @@ impl StateMachine {
         };
         let (applied, current) = match File::open(&path).and_then(SnapshotData::of_file) {
             Ok(snapshot) => {
-                let applied = AppliedState::decode(&snapshot.read(0, usize::MAX).map_err(io)?)
-                    .map_err(|why| store::unreadable(&path, None, why))?;
-                applied.state.version().check()?;
+                let applied =
+                    AppliedState::decode(&snapshot.read(0, usize::MAX).map_err(io)?, machine_type)
+                        .map_err(|why| store::unreadable(&path, None, why))?;
+                applied.state().version().check()?;
                 let meta = applied.meta();
                 (applied, Some(Snapshot { meta, snapshot }))
             }
-            Err(e) if e.kind() == io::ErrorKind::NotFound => (AppliedState::default(), None),
+            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+                (AppliedState::new(machine_type), None)
+            }
             Err(e) => return Err(io(e)),
         };
         if applied.last < purged {
@@ -107,18 +117,21 @@ impl StateMachine {
 
     /// Starts from the snapshot on a simulated disk.
     #[cfg(feature = "testing")]
-    pub(super) fn simulated(snapshot: super::simulated::SimulatedSnapshot) -> Self {
+    pub(super) fn simulated(
+        snapshot: super::simulated::SimulatedSnapshot,
+        machine_type: MachineType,
+    ) -> Self {
         let applied = match snapshot.read() {
-            Some(bytes) => {
-                AppliedState::decode(&bytes).expect("a simulated disk does not damage files")
-            }
-            None => AppliedState::default(),
+            Some(bytes) => AppliedState::decode(&bytes, machine_type)
+                .expect("a simulated disk does not damage files"),
+            None => AppliedState::new(machine_type),
         };
-        Self::new(applied, SnapshotStorage::Simulated(snapshot))
+        Self::new(applied, SnapshotStorage::Simulated(snapshot, machine_type))
     }
 
     fn new(applied: AppliedState, snapshots: SnapshotStorage) -> Self {
         let machine = Self(Arc::new(Shared {
+            machine_type: applied.machine_type,
             applied: RwLock::new(applied),
             roster: Mutex::default(),
             applied_bytes: AtomicU64::new(0),
@@ -141,10 +154,18 @@ impl StateMachine {
 
     /// Reads the applied state. No entry is applied while `read` runs.
     pub(crate) fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
+        self.with_machine(|machine| read(machine.rules()))
+    }
+
+    pub(crate) fn machine_type(&self) -> MachineType {
+        self.0.machine_type
+    }
+
+    pub(crate) fn with_machine<R>(&self, read: impl FnOnce(&dyn Machine) -> R) -> R {
         loop {
             let applied = self.read();
             if !applied.is_view_stale() {
-                return read(&applied.state);
+                return read(applied.machine.as_ref());
             }
             drop(applied);
             self.write().refresh_view();
@@ -301,7 +322,7 @@ impl StateMachine {
         }
         let mut applied = self.write();
         let index = entry.log_id.index();
-        let is_compared = is_compared(&entry, applied.state.services().len());
+        let is_compared = is_compared(&entry, applied.state().services().len());
         let was_earlier = applied.is_earlier();
         let response = applied
             .apply(entry, self.0.recorder.get().map(Arc::as_ref))
@@ -314,7 +335,11 @@ impl StateMachine {
             self.0.conversion.notify_one();
         }
         // This node must stop before it applies entries by rules that it does not know.
-        applied.state.version().check().map_err(io::Error::other)?;
+        applied
+            .state()
+            .version()
+            .check()
+            .map_err(io::Error::other)?;
         if is_compared {
             tokio::spawn(self.clone().remember_hash(applied.clone()));
         }
@@ -392,13 +417,18 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMeta,
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
-        let (bytes, applied) = aside_now(move || snapshot.into_decoded()).await?;
+        let machine_type = self.machine_type();
+        let (bytes, applied) = aside_now(move || snapshot.into_decoded(machine_type)).await?;
         if applied.meta() != *meta {
             return Err(invalid_data(
                 "the content of the snapshot does not match its metadata",
             ));
         }
-        applied.state.version().check().map_err(io::Error::other)?;
+        applied
+            .state()
+            .version()
+            .check()
+            .map_err(io::Error::other)?;
         self.0.snapshots.write_bytes(meta.clone(), bytes).await?;
         if let (Some(recorder), Some(last)) = (self.0.recorder.get(), applied.last) {
             recorder.snapshot_installed(position(last));

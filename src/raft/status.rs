@@ -7,7 +7,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use super::peer_status::{self, Program};
 use super::types::position;
 use super::{Member, Raft};
-use quorate_core::{NodeId, Position};
+use quorate_rules::{NodeId, Position};
 
 /// One member, as this node knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use super::simulated::Disk;
 use super::{Options, Raft};
 use quorate_base::tls::{Identity, PeerTls, pki};
-use quorate_core::{ClusterId, NodeId};
+use quorate_rules::{ClusterId, NodeId};
 
 /// Starts a node that is in no cluster yet, and has no listener.
 pub(super) async fn start(id: NodeId) -> (Raft, Disk) {
@@ -28,6 +28,7 @@ pub(super) async fn start(id: NodeId) -> (Raft, Disk) {
     let tls = PeerTls::load(&ca.certificate, &own.certificate, &own.key).expect("valid files");
     let disk = Disk::create(dir.path(), cluster, id, Duration::from_millis(1));
     let options = Options {
+        machine_type: crate::rules_only::RULES_ONLY,
         node: id,
         data: dir.path().to_owned(),
         round_trip: Duration::from_millis(100),

@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use quorate_core::{Command, NodeId, Position, Response, Site};
+use quorate_rules::{Command, NodeId, Position, Response, Site};
 
 /// The site and address of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ pub(crate) type Membership = openraft::Membership<NodeId, Member>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
-/// The position of an entry, as the core's type.
+/// The position of an entry, as the rules' type.
 pub(crate) fn position(id: LogId) -> Position {
     Position {
         term: id.committed_leader_id().term,

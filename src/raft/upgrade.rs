@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::{Raft, types::position};
-use quorate_core::{Action, Command, NodeId, State};
+use quorate_rules::{Action, Command, NodeId, State};
 use quorate_stored::upgrade::FORMAT;
 
 /// A leader that stops hands over first, and answers for a moment longer. It must not get the leadership back.

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::Raft;
 use quorate_base::runtime::aside_now;
-use quorate_core::State;
+use quorate_rules::State;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// An interval is calm if its commands have fewer bytes than this. Reports without news have about a hundred each.

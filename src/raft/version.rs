@@ -8,7 +8,7 @@ use tracing::warn;
 
 use super::peer_status::Program;
 use super::{ANSWER_TIMEOUT, MemberStatus, NotLeader, Raft};
-use quorate_core::{
+use quorate_rules::{
     Action, ClusterVersion, Command, MemberProgram, State, Version, VersionProgress,
 };
 

@@ -9,17 +9,18 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, ConflictHint, TransferLeaderError, TransferLeaderRequest,
     VoteRequest, VoteResponse,
 };
-use serde::{Serialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 
 use super::types::{
     EncodedCommand, Entry, LogId, LoggedCommand, Member, Membership, StoredMembership, TypeConfig,
     Vote, log_id,
 };
-use quorate_core::{Command, StoreMark};
 use quorate_proto::raft as pb;
+use quorate_rules::{Command, Machine, MachineType, StoreMark};
+use quorate_stored::bounded::check_lengths;
 use quorate_stored::bounded::read_cbor;
-use quorate_stored::cbor;
+use quorate_stored::cbor::Encoder;
 pub(crate) use quorate_stored::cbor::encode as to_cbor;
 use quorate_stored::upgrade::{NewerFormat, is_earlier_command};
 
@@ -50,7 +51,7 @@ fn invalid(field: &'static str, why: impl std::fmt::Display) -> WireError {
 }
 
 /// SHA-256 over a value's CBOR, in hex. The CBOR is never in memory as a whole.
-pub(crate) fn cbor_hash(value: &impl Serialize) -> String {
+pub(crate) fn hash(write: Encoder<'_>) -> String {
     struct Hash(Sha256);
     impl io::Write for Hash {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -62,7 +63,7 @@ pub(crate) fn cbor_hash(value: &impl Serialize) -> String {
         }
     }
     let mut hash = Hash(Sha256::new());
-    cbor::write(value, &mut hash).expect("hashing never fails, and the core's types serialise");
+    write(&mut hash).expect("hashing never fails, and the rules' types serialise");
     hex::encode(hash.0.finalize())
 }
 
@@ -93,6 +94,14 @@ pub(crate) fn from_cbor<T: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<T, WireError> {
     read_cbor(bytes).map_err(|e| invalid(field, e))
+}
+
+pub(crate) fn machine_from_cbor(
+    bytes: &[u8],
+    machine_type: MachineType,
+) -> Result<Box<dyn Machine>, WireError> {
+    check_lengths(bytes).map_err(|error| invalid("state", error))?;
+    (machine_type.read)(bytes).map_err(|error| invalid("state", error))
 }
 
 pub(crate) fn log_id_to_proto(id: LogId) -> pb::LogId {

@@ -25,7 +25,7 @@ use quorate_base::headers::is_secret_header;
 use quorate_base::problem::{Path, Problem, Warning};
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::settings::{Document, Table, Value};
-use quorate_core::{Bounds, Number, Policy, RecordConflict, Region, Scalar, Service};
+use quorate_rules::{Bounds, Number, Policy, RecordConflict, Region, Scalar, Service};
 
 /// Reads a service file. Also returns warnings.
 pub fn parse(text: &str) -> Result<(Service, Vec<Diagnostic>), Problems> {

@@ -5,7 +5,7 @@ use std::fmt;
 
 use toml::Value;
 
-use quorate_core::{DomainName, ProviderName, RecordType, RecordValue, RegionName, ServiceName};
+use quorate_rules::{DomainName, ProviderName, RecordType, RecordValue, RegionName, ServiceName};
 
 /// The values of one region.
 pub type Values = BTreeMap<RecordType, BTreeSet<RecordValue>>;

@@ -7,11 +7,16 @@ use ciborium_ll::{Decoder, Header};
 use serde::de::DeserializeOwned;
 
 pub fn read_cbor<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error<io::Error>> {
-    // serde reserves up to 1 MiB for the items that a list announces, and again for each list within it.
+    check_lengths(bytes)?;
+    ciborium::from_reader(bytes)
+}
+
+/// For a caller that decodes by itself. serde reserves up to 1 MiB for the items that a list announces, and again for each list within it.
+pub fn check_lengths(bytes: &[u8]) -> Result<(), Error<io::Error>> {
     if announced_items(bytes) > bytes.len() {
         return Err(Error::Io(io::ErrorKind::UnexpectedEof.into()));
     }
-    ciborium::from_reader(bytes)
+    Ok(())
 }
 
 /// The sum of the lengths of all lists and maps, up to the first mistake. Each item takes at least one byte.

@@ -11,6 +11,9 @@ const LARGE_BUFFER: usize = 64 * 1024;
 /// Most values in memory are commands and reports.
 const SMALL_BUFFER: usize = 512;
 
+/// Writes the CBOR of a value whose type the caller does not know.
+pub type Encoder<'a> = &'a dyn Fn(&mut dyn Write) -> io::Result<()>;
+
 /// Writes a value, without having all its bytes in memory.
 pub fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
     write_buffered(value, BufWriter::with_capacity(LARGE_BUFFER, out))

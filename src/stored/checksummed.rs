@@ -47,11 +47,15 @@ impl Write for Counting<'_> {
 }
 
 pub fn write_cbor(value: &impl Serialize, out: &mut dyn Write) -> io::Result<Written> {
+    write_encoded(&|out| cbor::write(value, out), out)
+}
+
+pub fn write_encoded(encode: cbor::Encoder<'_>, out: &mut dyn Write) -> io::Result<Written> {
     let mut written = Written::default();
     let mut counting = Counting {
         out,
         written: &mut written,
     };
-    cbor::write(value, &mut counting)?;
+    encode(&mut counting)?;
     Ok(written)
 }

@@ -30,9 +30,9 @@ use quorate_client::context::Context;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::terminal::{note, say};
 use quorate_config::{self as config, Config};
-use quorate_core::{ClusterId, DomainName};
 use quorate_proto::v1;
 use quorate_raft as raft;
+use quorate_rules::{ClusterId, DomainName};
 
 const CLUSTER: &str = "trial";
 const SITE: &str = "this-machine";

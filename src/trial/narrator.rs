@@ -11,8 +11,8 @@ use super::subject::Subject;
 use quorate_client::connect::{Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::terminal::note;
-use quorate_core::{Region, Service, human_duration};
 use quorate_proto::v1::{self, ExplainResponse, RegionVerdict, Verdict};
+use quorate_rules::{Region, Service, human_duration};
 
 /// How often the node is asked.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use quorate_core::{NameserverLine, Record, RrSet, Service};
 use quorate_leader::Nameservers;
 use quorate_providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Providers, Reading, Receipt,
     Result,
 };
+use quorate_rules::{NameserverLine, Record, RrSet, Service};
 
 /// One for each provider that the service names.
 pub(super) fn providers(service: &Service) -> Providers {

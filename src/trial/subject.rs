@@ -11,8 +11,8 @@ use super::error;
 use quorate_base::url::{self, Url};
 use quorate_cli::local_probes::{LocalProbes, service_of};
 use quorate_client::files::read_text;
-use quorate_core::{DomainName, RecordType, RecordValue, Service};
 use quorate_probe::access::ProbeAccess;
+use quorate_rules::{DomainName, RecordType, RecordValue, Service};
 use quorate_service_file as service_file;
 use quorate_service_file::starter::{self, Starter, StarterProbe, StarterRegion, Values};
 

@@ -14,8 +14,8 @@ use tokio::time::{sleep, timeout};
 use super::Arguments;
 use super::daemon::{Daemon, Status, now};
 use quorate_client::failure::{Failure, usage};
-use quorate_core::{ServerAnswer, ServerOrder, WatchdogRole, clip, join};
 use quorate_lease::launch::is_executable;
+use quorate_rules::{ServerAnswer, ServerOrder, WatchdogRole, clip, join};
 
 const ORDER_INTERVAL: Duration = Duration::from_secs(1);
 /// For a server that is not ready for a new order yet.

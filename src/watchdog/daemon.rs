@@ -17,14 +17,14 @@ use super::vouching::Vouching;
 use super::{Arguments, agent, hearing, tool, vouched};
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure, usage};
-use quorate_core::{
-    Opening, ServerOrder, ServiceName, Watchdog, WatchdogId, WatchdogReport, WatchdogRole,
-};
 use quorate_lease::clock::Uptime;
 use quorate_lease::nodes::Nodes;
 use quorate_lease::notes::Notes;
 use quorate_lease::reporting::default_name;
 use quorate_proto::v1;
+use quorate_rules::{
+    Opening, ServerOrder, ServiceName, Watchdog, WatchdogId, WatchdogReport, WatchdogRole,
+};
 
 /// Leases and promises end without an event, so each wait looks again after this time.
 const TICK: Duration = Duration::from_millis(100);

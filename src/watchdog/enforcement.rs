@@ -13,7 +13,7 @@ use super::firewall::Firewall;
 use super::rules::{Passage, Rules};
 use super::sockets;
 use super::store::{Store, Stored};
-use quorate_core::{Epoch, Opening, WatchdogRole};
+use quorate_rules::{Epoch, Opening, WatchdogRole};
 
 /// How often the rules are compared with those that were installed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

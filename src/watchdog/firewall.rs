@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, ensure};
 use super::daemon::now;
 use super::rules::{Passage, Rules};
 use super::tool;
-use quorate_core::Opening;
+use quorate_rules::Opening;
 
 /// How long `nft` usually takes at most. Each timeout is shorter by that.
 const LEAST_ALLOWANCE: Duration = Duration::from_millis(200);

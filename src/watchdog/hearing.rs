@@ -7,8 +7,8 @@ use tokio::time::sleep;
 use super::daemon::{Daemon, Status};
 use super::messages::{read_briefing, write_report};
 use quorate_client::failure::{Exit, Failure};
-use quorate_core::{Briefing, WatchdogRole, human_duration};
 use quorate_lease::nodes::{Answer, LEAST_RENEWAL_INTERVAL, Nodes, RETRY_DELAY, renewal_interval};
+use quorate_rules::{Briefing, WatchdogRole, human_duration};
 
 /// Ends only at a mistake in the first start. Later, an end would close the port.
 pub async fn keep_asking(daemon: &Daemon, mut nodes: Nodes) -> Failure {

@@ -1,6 +1,6 @@
 //! `quoratectl watchdog`: a database takes writes only while its region may write, and the kernel holds that lease.
 //!
-//! [`quorate_core::Watchdog`] has the rules. Each of its partners has a loop of its own here, so that one that hangs delays no other.
+//! [`quorate_rules::Watchdog`] has the rules. Each of its partners has a loop of its own here, so that one that hangs delays no other.
 //!
 //! | partner | files |
 //! |---|---|
@@ -35,7 +35,7 @@ use ipnet::IpNet;
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_core::{RegionName, ServiceName, WatchdogName};
+use quorate_rules::{RegionName, ServiceName, WatchdogName};
 
 const STATE_DIR: &str = "/var/lib/quorate-watchdog";
 

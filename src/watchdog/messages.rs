@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_core::{
-    Briefing, Epoch, RosterRevision, Voucher, WatchdogId, WatchdogReport, WatchdogRole, millis,
-};
 use quorate_lease::reporting::bounded;
 use quorate_proto::v1;
+use quorate_rules::{
+    Briefing, Epoch, RosterRevision, Voucher, WatchdogId, WatchdogReport, WatchdogRole, millis,
+};
 
 pub fn write_report(report: WatchdogReport) -> v1::WatchdogReport {
     let RosterRevision { term, index } = report.obeys;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 
-use quorate_core::{ServiceName, join};
+use quorate_rules::{ServiceName, join};
 
 /// What becomes of the clients' packets.
 #[derive(Clone, Copy)]

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::rules::Rules;
 use super::tool;
-use quorate_core::join;
+use quorate_rules::join;
 
 /// Orphans have these states too: the server has closed them, and the kernel still sends their data.
 const STATES: [&str; 4] = ["state", "connected", "exclude", "time-wait"];

@@ -11,7 +11,7 @@ use super::Home;
 use super::rules::Rules;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::files::{self, cannot};
-use quorate_core::{WatchdogId, WatchdogMemory, WatchdogRole};
+use quorate_rules::{WatchdogId, WatchdogMemory, WatchdogRole};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stored {

@@ -10,10 +10,10 @@ use tokio::time::{sleep, timeout};
 use super::daemon::{Daemon, Status, now};
 use super::vouching::Credentials;
 use quorate_client::connect::{channel_over, handshake};
-use quorate_core::{PromiseRequest, Voucher, millis};
 use quorate_lease::nodes::{RETRY_DELAY, renewal_interval};
 use quorate_proto::vouch::GetPromiseRequest;
 use quorate_proto::vouch::vouch_service_client::VouchServiceClient;
+use quorate_rules::{PromiseRequest, Voucher, millis};
 
 const TEST_INTERVAL: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

@@ -18,10 +18,10 @@ use super::daemon::{Daemon, now};
 use quorate_base::tls::PeerTls;
 use quorate_client::context::Context;
 use quorate_client::failure::{Failure, usage};
-use quorate_core::{Epoch, NoPromise, PromiseRequest, is_host_and_port, millis};
 use quorate_proto::Reply;
 use quorate_proto::vouch::vouch_service_server::{VouchService, VouchServiceServer};
 use quorate_proto::vouch::{GetPromiseRequest, GetPromiseResponse};
+use quorate_rules::{Epoch, NoPromise, PromiseRequest, is_host_and_port, millis};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Strangers must not use up the descriptors that a renewal needs.

@@ -5,8 +5,8 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use quorate::actions::Definitions;
-use quorate::core::ActionCall;
-use quorate::core::RuleOutcome::{Fail, Pass, Unknown};
+use quorate::rules::ActionCall;
+use quorate::rules::RuleOutcome::{Fail, Pass, Unknown};
 use serde_json::{Value, json};
 
 use super::{ask, back, check, expect, gate, parse, run};

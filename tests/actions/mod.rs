@@ -10,7 +10,7 @@ mod real_servers;
 use std::time::Duration;
 
 use quorate::actions::Definitions;
-use quorate::core::{ActionAnswer, ActionCall, Epoch, RuleOutcome};
+use quorate::rules::{ActionAnswer, ActionCall, Epoch, RuleOutcome};
 
 const NODE: &str = "[node]\ncluster = 'prod'\nid = 1\nsite = 'a'\ndata = '/data'\nlisten = '127.0.0.1:7700'\n\
                     [tls]\nca = '/ca'\ncertificate = '/certificate'\nkey = '/key'\n";

@@ -4,8 +4,8 @@ use std::fs;
 use std::time::Duration;
 
 use quorate::actions::Definitions;
-use quorate::core::ActionCall;
-use quorate::core::RuleOutcome::{Fail, Pass, Unknown};
+use quorate::rules::ActionCall;
+use quorate::rules::RuleOutcome::{Fail, Pass, Unknown};
 use serde_json::{Value, json};
 
 use super::{ask, check, expect, has_ended, parse, run, shell_action};

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use prost::Message;
-use quorate::core::ClusterId;
+use quorate::rules::ClusterId;
 use quorate::tls::{Identity, PeerTls, pki};
 use tempfile::TempDir;
 use tonic::transport::Channel;

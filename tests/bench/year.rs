@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
 use quorate::config::Timing;
-use quorate::core::{Action, Command, ServiceState};
 use quorate::node::SNAPSHOT_EVERY;
 use quorate::proto::v1::Consistency;
 use quorate::raft::{Member, Options, Raft};
 use quorate::recording::{Recorder, Retention};
+use quorate::rules::{Action, Command, ServiceState};
+use quorate::telling::ClusterState;
 use tokio::sync::watch;
 use tokio::task::unconstrained;
 
@@ -118,7 +119,7 @@ async fn write_year(cluster: &Cluster, etcd: Option<&Etcd>) {
             describe(day, &raft, &cluster.nodes[0].data());
         }
     }
-    let switches = |state: &quorate::core::State| {
+    let switches = |state: &quorate::rules::State| {
         state
             .services()
             .values()
@@ -144,6 +145,7 @@ async fn lead(cluster: &Cluster) -> (Raft, u64) {
         node.id,
     );
     let options = Options {
+        machine_type: ClusterState::TYPE,
         node: node.id,
         data: node.data(),
         round_trip: Timing::default().round_trip,

@@ -3,8 +3,8 @@
 use crate::{common::clojure, common::recording};
 use std::{collections::BTreeSet, fs};
 
-use quorate::core::Action;
 use quorate::recording::{Decoder, Item, Record};
+use quorate::rules::Action;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/jepsen/test/fixtures");
 

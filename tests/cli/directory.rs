@@ -129,7 +129,7 @@ async fn a_service_is_renamed() {
     );
     if let Ok(record) = &mut *world.fake.new_record.lock().unwrap() {
         record.fence = Some("the TXT _quorate.app.example.com".to_owned());
-        record.epoch = Some(quorate::core::Epoch(1));
+        record.epoch = Some(quorate::rules::Epoch(1));
     }
     let said = apply(&world, &["--prune", "--yes"]).await.ends(0).out;
     assert!(

@@ -12,16 +12,16 @@ use futures::future::BoxFuture;
 use quorate::api::cluster::{Cluster, ClusterError, VersionChange};
 use quorate::api::connections::Limits;
 use quorate::api::grpc;
-use quorate::core::{
-    Action, Cause, Command, Endpoint, EndpointId, Intent, LogTime, LoggedRun, MembershipChange,
-    NameserverLine, NodeId, Outcome, Position, Report, Response, Run, SelfCheck, ServiceName, Site,
-    State,
-};
 use quorate::inspect::{InspectionRequest, NewRecord, NodeAnswer, NodeFindings, ProbeResult};
 use quorate::proto::raft::{Check, EndpointChecks};
 use quorate::proto::v1;
 use quorate::proto::v1::{Consistency, ReadInfo};
+use quorate::rules::{
+    Action, Cause, Command, Endpoint, EndpointId, Intent, LogTime, LoggedRun, MembershipChange,
+    NameserverLine, NodeId, Outcome, Position, Report, Response, Run, SelfCheck, ServiceName, Site,
+};
 use quorate::runtime::Listener;
+use quorate::telling::ClusterState;
 use quorate::tls::{Identity, PeerTls, Role, pki};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -34,7 +34,7 @@ const WALL: u64 = 1_795_435_200_000;
 /// What the fake cluster does and holds.
 pub struct Fake {
     cluster: &'static str,
-    state: Mutex<State>,
+    state: Mutex<ClusterState>,
     applied: watch::Sender<Position>,
     seqs: Mutex<BTreeMap<NodeId, u64>>,
     pub members: Mutex<Vec<(NodeId, Site, String)>>,
@@ -81,7 +81,7 @@ impl Fake {
             )
         };
         let members: Vec<_> = SITES.into_iter().enumerate().map(member).collect();
-        let mut state = State::default();
+        let mut state = ClusterState::default();
         let voters = members
             .iter()
             .map(|(id, site, _)| (*id, site.clone()))
@@ -120,7 +120,7 @@ impl Fake {
     }
 
     /// A cluster that continues from this state.
-    pub fn holding(cluster: &'static str, state: State) -> Arc<Self> {
+    pub fn holding(cluster: &'static str, state: ClusterState) -> Arc<Self> {
         let mut fake = Self::new();
         Arc::get_mut(&mut fake).unwrap().cluster = cluster;
         fake.applied.send_replace(state.position());
@@ -186,8 +186,8 @@ impl Fake {
                     before: None,
                     reason,
                     dependencies: vec![],
-                    recent: quorate::core::Recent::default(),
-                    warnings: quorate::core::Warnings::default(),
+                    recent: quorate::rules::Recent::default(),
+                    warnings: quorate::rules::Warnings::default(),
                 }
             };
             let runs = endpoints.iter().map(run).collect();
@@ -268,7 +268,7 @@ impl Fake {
         assert_eq!(self.apply(apply), Response::Done);
         let adopt = Intent {
             service: name.clone(),
-            epoch: quorate::core::Epoch(1),
+            epoch: quorate::rules::Epoch(1),
             to,
             cause: Cause::Adopt,
             found: None,
@@ -334,7 +334,7 @@ impl Cluster for Fake {
         Box::pin(async move { self.failing() })
     }
 
-    fn with_state(&self, look: &mut dyn FnMut(&State, ReadInfo)) {
+    fn with_state(&self, look: &mut dyn FnMut(&ClusterState, ReadInfo)) {
         self.state_reads.fetch_add(1, Ordering::Relaxed);
         let state = self.state.lock().unwrap();
         let Position {
@@ -378,7 +378,7 @@ impl Cluster for Fake {
         })
     }
 
-    fn allows_batches(&self, _: &quorate::core::Service) -> bool {
+    fn allows_batches(&self, _: &quorate::rules::Service) -> bool {
         !self.is_metered.load(Ordering::Relaxed)
     }
 
@@ -433,7 +433,7 @@ impl Cluster for Fake {
 
     fn change_version(
         &self,
-        _: quorate::core::Actor,
+        _: quorate::rules::Actor,
         _: VersionChange,
     ) -> BoxFuture<'_, Result<Response, ClusterError>> {
         Box::pin(async move { Ok(Response::Unchanged) })
@@ -547,7 +547,7 @@ fn self_check(node: NodeId) -> SelfCheck {
     SelfCheck {
         controls,
         peers,
-        records: Some(quorate::core::RecordChecks {
+        records: Some(quorate::rules::RecordChecks {
             revision: u64::MAX,
             services: BTreeMap::new(),
         }),

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Stdio;
 use std::time::Duration;
 
-use quorate::core::{
+use quorate::rules::{
     Action, ClusterVersion, Epoch, RosterRevision, WatchdogCertificate, WatchdogId, WatchdogReport,
 };
 use tokio::io::{AsyncBufReadExt, BufReader};

@@ -127,14 +127,14 @@ async fn watchers_do_not_read_the_state_for_each_entry() {
 
     fake.state_reads.store(0, Relaxed);
     for _ in 0..ENTRIES {
-        fake.apply(quorate::core::Action::Unfreeze { service: None });
+        fake.apply(quorate::rules::Action::Unfreeze { service: None });
         sleep(Duration::from_millis(1)).await;
     }
     let reads = fake.state_reads.load(Relaxed);
     assert!(reads < ENTRIES / 4, "{reads} reads");
 
     let service = fleet::name(7).parse().unwrap();
-    fake.apply(quorate::core::Action::RemoveService { service });
+    fake.apply(quorate::rules::Action::RemoveService { service });
     for mut messages in watchers {
         assert!(messages.next().await.unwrap().unwrap().removed);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::core::{Action, Cause, Epoch, Freeze, Intent, Rule};
+use quorate::rules::{Action, Cause, Epoch, Freeze, Intent, Rule};
 use serde_json::json;
 
 use crate::cli::World;

@@ -51,7 +51,7 @@ async fn the_current_verdicts_then_each_change() {
         seen = next().await;
     }
     assert_eq!(seen["verdict"]["regions"][0]["verdict"], "down");
-    world.fake.apply(quorate::core::Action::RemoveService {
+    world.fake.apply(quorate::rules::Action::RemoveService {
         service: "app".parse().unwrap(),
     });
     assert_eq!(next().await["removed"], true);

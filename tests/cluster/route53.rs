@@ -4,9 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use quorate::aws::{Keys, Settings};
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::providers::route53::{Route53, Route53Config};
 use quorate::providers::{ConditionalWrite, Provider, ProviderError};
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::secret::Secret;
 use tokio_util::task::AbortOnDropHandle;
 

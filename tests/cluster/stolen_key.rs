@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use quorate::core::{
-    Action, Actor, Cause, Command, EndpointId, Epoch, Freeze, Intent, LogTime, Outcome, Report, Run,
-};
 use quorate::proto::raft as pb;
 use quorate::proto::raft::peer_service_client::PeerServiceClient;
+use quorate::rules::{
+    Action, Actor, Cause, Command, EndpointId, Epoch, Freeze, Intent, LogTime, Outcome, Report, Run,
+};
 use quorate::tls::{ANY_NODE, PeerTls};
 use serde::Serialize;
 use serde_json::Value;
@@ -101,8 +101,8 @@ impl Thief {
             before: None,
             reason: "forged".into(),
             dependencies: vec![],
-            recent: quorate::core::Recent::default(),
-            warnings: quorate::core::Warnings::default(),
+            recent: quorate::rules::Recent::default(),
+            warnings: quorate::rules::Warnings::default(),
         };
         // The first region's only endpoint is 0.
         let report = Report {

@@ -134,7 +134,7 @@ fn a_new_cluster_has_the_newest_version_and_takes_no_earlier_node() {
     let mut cluster = Cluster::single(Place::local(""));
     cluster.ctl(&["unfreeze"]).ok();
     let version = &cluster.ctl(&["member", "list"]).ok()["version"];
-    assert_eq!(version["current"], quorate::core::Version::NEWEST.0);
+    assert_eq!(version["current"], quorate::rules::Version::NEWEST.0);
 
     let member = cluster.add_node(Place::local("")).as_member();
     start(&mut cluster, 2, Release(Some("last-release")));

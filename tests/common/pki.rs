@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::core::{ClusterId, NodeId};
+use quorate::rules::{ClusterId, NodeId};
 use quorate::tls::{Identity, PeerTls, Role, pki};
 
 /// A CA and its certificates.

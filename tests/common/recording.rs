@@ -4,11 +4,11 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use quorate::core::{
+use quorate::recording::{Record, SegmentHeader, encode};
+use quorate::rules::{
     Action, Cause, Command, EndpointId, Epoch, Intent, LogTime, NodeId, Outcome, Position, Report,
     Response, Run, State,
 };
-use quorate::recording::{Record, SegmentHeader, encode};
 
 /// 2026-11-23 00:00:00 UTC.
 pub const WALL: u64 = 1_795_392_000_000;
@@ -135,7 +135,7 @@ impl World {
         world
     }
 
-    fn settle(&mut self, service: &quorate::core::ServiceName, epoch: Epoch) {
+    fn settle(&mut self, service: &quorate::rules::ServiceName, epoch: Epoch) {
         let (written, observed) = (
             self.now + self.pace[1],
             self.now + self.pace[1] + self.pace[2],
@@ -306,8 +306,8 @@ impl World {
                 before: track.before,
                 reason: reason.into(),
                 dependencies: vec![],
-                recent: quorate::core::Recent::default(),
-                warnings: quorate::core::Warnings::default(),
+                recent: quorate::rules::Recent::default(),
+                warnings: quorate::rules::Warnings::default(),
             });
         }
         let base = (!full).then_some(seq);

@@ -12,7 +12,7 @@ mod steps;
 
 use std::path::{Path, PathBuf};
 
-use quorate::core::{
+use quorate::rules::{
     Check, DriftPolicy, Failback, GateUnknown, HttpCheck, Policy, Probe, Quorum, Record, Region,
     Scalar, Service, Target as Address, Tls,
 };

@@ -3,7 +3,6 @@
 use std::{os::unix::fs::PermissionsExt, time::Duration};
 
 use quorate::config::{self, Config};
-use quorate::core::Check;
 use quorate::dns::tsig::Algorithm;
 use quorate::providers::Grade;
 use quorate::providers::cloudflare::CloudflareConfig;
@@ -16,6 +15,7 @@ use quorate::providers::ovh::OvhOAuth2Config;
 use quorate::providers::powerdns::PowerDnsConfig;
 use quorate::providers::rfc2136::Rfc2136Config;
 use quorate::providers::route53::Route53Config;
+use quorate::rules::Check;
 
 use crate::config::{assert_golden, read, with};
 

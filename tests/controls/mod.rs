@@ -5,7 +5,7 @@
 
 mod programs;
 
-use quorate::core::Sabotage;
+use quorate::rules::Sabotage;
 
 fn check(rule: Sabotage, violated: Option<String>) {
     let violated = violated.unwrap_or_else(|| panic!("the model does not detect {rule:?}"));

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use quorate::core::Sabotage;
+use quorate::rules::Sabotage;
 
 /// Runs the model with a broken rule. Returns the violated property about one of these invariants that took the fewest
 /// steps.

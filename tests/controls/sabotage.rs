@@ -1,6 +1,6 @@
 //! Breaks one rule in the whole process.
 //!
-//! Included in `quorate::core::sabotage` with the feature `testing`: no release can break a rule.
+//! Included in `quorate::rules::sabotage` with the feature `testing`: no release can break a rule.
 
 use std::str::FromStr;
 use std::sync::OnceLock;

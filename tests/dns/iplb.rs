@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::providers::inspect::subject::{PERMISSIONS, ZONE};
 use quorate::providers::ovh::{Ovh, OvhConfig, OvhOAuth2Config};
 use quorate::providers::{
     ConditionalWrite, FenceReading, Finding, Grade, Provider, ProviderError, Reading, Receipt,
 };
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::secret::Secret;
 
 use crate::common::fake_ovh::balancer::FakeFarm;

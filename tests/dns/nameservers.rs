@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate::core::{Record, RecordType, RecordValue, RrSet};
 use quorate::dns::nameservers::{Answer, NameserverClient};
 use quorate::dns::wire::ServerAddress;
 use quorate::leader::Nameservers as _;
 use quorate::providers::rfc2136::{Rfc2136, Rfc2136Config};
 use quorate::providers::{ConditionalWrite, FenceReading, Provider, Reading};
+use quorate::rules::{Record, RecordType, RecordValue, RrSet};
 use quorate::secret::Secret;
 
 use crate::common::dns_server::{DnsServer, KEY_NAME, SECRET};

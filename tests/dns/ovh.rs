@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeSet, process::Command, time::Duration};
 
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::providers::ovh::{Ovh, OvhConfig, OvhError, OvhOAuth2Config};
 use quorate::providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
 };
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::secret::Secret;
 
 use crate::common::dns_server::dig;

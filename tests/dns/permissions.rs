@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate::core::RuleOutcome::{self, Fail, Pass, Unknown};
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::providers::ovh::{Ovh, OvhConfig};
 use quorate::providers::rfc2136::{Rfc2136, Rfc2136Config, policy};
 use quorate::providers::{ConditionalWrite, Finding, Provider, ProviderError};
+use quorate::rules::RuleOutcome::{self, Fail, Pass, Unknown};
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::secret::Secret;
 
 use crate::common::dns_server::{

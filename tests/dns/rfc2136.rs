@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::providers::rfc2136::{Rfc2136, Rfc2136Config};
 use quorate::providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
 };
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::secret::Secret;
 
 use crate::common::dns_server::{DnsServer, KEY_512, KEY_NAME, POWERLESS_KEY, SECRET};

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::dns::nameservers::NameserverClient;
 use quorate::leader::Nameservers as _;
 use quorate::providers::powerdns::{PowerDns, PowerDnsConfig};
 use quorate::providers::rfc2136::{self, Rfc2136, Rfc2136Config};
 use quorate::providers::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading};
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::secret::Secret;
 
 use crate::common::dns_server::{DnsServer, KEY_NAME, Kind, SECRET, ZONE_KEY, dig, update_zone};

@@ -10,7 +10,7 @@ use aws_sdk_dynamodb::types::{
 use quorate::aws::AwsError;
 use quorate::aws::dynamodb::lag_monitor::{HeartbeatAuthor, LagMonitor, ReplicationLink};
 use quorate::aws::dynamodb::{Heartbeat, HeartbeatKey, Tables};
-use quorate::core::{Lag, LogTime, Replica, Table};
+use quorate::rules::{Lag, LogTime, Replica, Table};
 
 use crate::dynamodb::{PARIS, SESSIONS, VIRGINIA, World, paris, proxy::Health, virginia};
 

@@ -16,7 +16,7 @@ use std::{process::Command, sync::Once};
 
 use quorate::aws::dynamodb::DynamoDb;
 use quorate::aws::{Access, Keys, Settings};
-use quorate::core::Table;
+use quorate::rules::Table;
 
 use self::ministack::Ministack;
 use self::proxy::{Kind, Proxy};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::core::{Check, DynamodbCheck, Observation, Probe, Scalar, Table};
 use quorate::probe::networks::Networks;
 use quorate::probe::{Client, probe_once};
+use quorate::rules::{Check, DynamodbCheck, Observation, Probe, Scalar, Table};
 
 use crate::dynamodb::{PARIS, World, paris, proxy::Health};
 

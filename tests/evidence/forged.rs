@@ -1,8 +1,8 @@
 //! Forged evidence with valid hashes: the content was changed, and everything was sealed again. Only the protocol's own rules reveal
 //! these forgeries.
 
-use quorate::core::{hash, sums};
 use quorate::history::evidence::{Fault, canonical_text, verify};
+use quorate::rules::{hash, sums};
 use serde_json::{Value, json};
 
 use crate::evidence::real;

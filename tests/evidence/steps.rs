@@ -1,10 +1,11 @@
-//! Evidence with gates and steps: whatever the core does verifies, and forged steps do not.
+//! Evidence with gates and steps: whatever the rules do verifies, and forged steps do not.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate::core::{Action, Cause, Epoch, Intervention, State, StepReport};
 use quorate::history::evidence::{ExportInfo, canonical_text, export, verify};
+use quorate::rules::{Action, Cause, Epoch, Intervention, StepReport};
+use quorate::telling::ClusterState;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
@@ -13,7 +14,7 @@ use crate::steering::stage::{Stage, file};
 
 const THIRD_REGION: &str = "[[region]]\nname = 'north'\nvalues = { A = ['192.0.2.3'] }\nprobe = { http = 'http://192.0.2.3/' }\n";
 
-fn exported(state: &State, epoch: Option<Epoch>) -> Vec<u8> {
+fn exported(state: &ClusterState, epoch: Option<Epoch>) -> Vec<u8> {
     let info = ExportInfo {
         cluster: "test".into(),
         node: 1,
@@ -48,7 +49,7 @@ fn act_at_random(stage: &Stage, random: &mut StdRng) {
         4 | 5 => drop(stage.intervene(&Intervention::Approve)),
         6 => drop(stage.intervene(&Intervention::Retry)),
         7 => {
-            if let Some(run) = app.procedure().and_then(quorate::core::Procedure::current) {
+            if let Some(run) = app.procedure().and_then(quorate::rules::Procedure::current) {
                 stage.intervene(&Intervention::Skip(run.step.name.clone()));
             }
         }
@@ -89,7 +90,7 @@ fn random_histories_verify_whole_and_in_part() {
             act_at_random(&stage, &mut random);
         }
 
-        let reached = stage.look(State::clone);
+        let reached = stage.look(ClusterState::clone);
         let history = reached.services()["app"].history();
         for switch in history.iter() {
             missing.remove(&(switch.cause.word(), switch.is_without_effect()));

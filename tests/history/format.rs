@@ -131,7 +131,7 @@ fn a_later_version_is_newer_and_not_damaged() {
         wall: 0,
     };
     let term = Record::Term {
-        position: quorate::core::Position::default(),
+        position: quorate::rules::Position::default(),
     };
     let items = decode(
         &[encode(&Record::Header(header)), encode(&term)].concat(),

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::core::{Action, ClusterVersion, Response};
 use quorate::history::replay::{self, CandidatePolicies, Options, PolicyOutcome};
+use quorate::rules::{Action, ClusterVersion, Response};
 
 use super::policies::{POLICY, events, fault, replay};
 use crate::common::recording::{self, World};

@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use quorate::core::{Action, Cause, Epoch, Freeze, Intent, RegionName, Response};
 use quorate::history::replay::{
     self, CandidatePolicies, Options, Outage, ReplayError, Report, Source,
 };
+use quorate::rules::{Action, Cause, Epoch, Freeze, Intent, RegionName, Response};
 
 use crate::common::recording::{self, Fault, WALL, World};
 
@@ -312,7 +312,7 @@ fn a_switch_that_was_aborted_is_aborted_in_the_replay() {
     for cause in ["manual", "failover"] {
         let mut world = World::new(&[recording::service("app", 1, "1s", POLICY)], 1_000);
         world.run(90_000);
-        let name: quorate::core::ServiceName = "app".parse().unwrap();
+        let name: quorate::rules::ServiceName = "app".parse().unwrap();
         // The provider never answers.
         world.pace = [7, 1_000_000, 1_000_000];
         let by = || "ada".to_owned();

@@ -2,8 +2,8 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use quorate::core::{Action, Command, LogTime, Position, State};
 use quorate::recording::{Item, Record, Recorder, Retention, segments};
+use quorate::rules::{Action, Command, LogTime, Position, State};
 
 fn start(dir: &Path, settings: Retention) -> Recorder {
     Recorder::start(dir, settings, "test".parse().unwrap(), 1).unwrap()

@@ -1,7 +1,7 @@
 //! Replays of a service with gates and steps.
 
-use quorate::core::{Action, Intervention};
 use quorate::history::replay::{CandidatePolicies, Options, Source, SwitchLine, run};
+use quorate::rules::{Action, Intervention};
 
 use super::policies::{fault, replay};
 use crate::common::recording::World;
@@ -17,10 +17,17 @@ fn record() -> World {
     }
     for second in 1..160 {
         world.run(second * 1_000);
-        let mut actions = gate_samples(&world.state);
-        actions.extend(next_run(&world.state, true).into_iter().flatten());
+        let mut actions = gate_samples(&world.state.clone().into());
+        actions.extend(
+            next_run(&world.state.clone().into(), true)
+                .into_iter()
+                .flatten(),
+        );
         if [60, 130].contains(&second) {
-            actions.push(intervention(&world.state, Intervention::Approve));
+            actions.push(intervention(
+                &world.state.clone().into(),
+                Intervention::Approve,
+            ));
         }
         let app = &world.state.services()["app"];
         if let Some(open) = app.open() {

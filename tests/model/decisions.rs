@@ -6,12 +6,13 @@
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::time::Duration;
 
-use quorate::core::fixtures::service;
-use quorate::core::{
+use quorate::rules::{
     Action, Author, Cause, Command, Epoch, Freeze, Intent, LogTime, NameserverLine, Outcome,
     Placement, Position, Progress, Record, RecordReport, RegionName, Report, Response,
     RolloutChange, RolloutPlan, Run, Service, ServiceState, State,
 };
+use quorate::telling::ClusterState;
+use quorate::telling::fixtures::service;
 
 const NAMES: [&str; 4] = ["eu", "us", "ap", "sa"];
 const AT: Position = Position { term: 1, index: 1 };
@@ -61,7 +62,7 @@ struct Provider {
 
 #[derive(Clone)]
 struct World {
-    state: State,
+    state: ClusterState,
     is_up: Vec<bool>,
     providers: Vec<Provider>,
     /// Whether the present leader made the decision in effect.
@@ -91,7 +92,7 @@ impl World {
             placement: Placement::whole(&name(0)),
         };
         let mut world = Self {
-            state: State::default(),
+            state: ClusterState::default(),
             is_up: vec![true; limits.regions],
             providers: vec![nothing; limits.providers],
             is_own_decision: true,
@@ -161,8 +162,8 @@ impl World {
             before: None,
             reason: String::new(),
             dependencies: vec![],
-            recent: quorate::core::Recent::default(),
-            warnings: quorate::core::Warnings::default(),
+            recent: quorate::rules::Recent::default(),
+            warnings: quorate::rules::Warnings::default(),
         });
         let report = Report {
             node: 1,
@@ -171,7 +172,7 @@ impl World {
             ..Report::default()
         };
         self.apply(Action::Reports(vec![report]));
-        self.state.forget_past();
+        self.state.reduce(State::forget_past);
     }
 
     fn report(&mut self, provider: usize, report: RecordReport) {
@@ -248,7 +249,7 @@ impl World {
     fn due(&self) -> Option<Intent> {
         let is_unsent = self.is_own_decision
             && !(0..self.providers.len()).any(|provider| self.is_sent(provider));
-        if is_unsent && let Some(withdrawal) = self.state.withdrawal(self.app()) {
+        if is_unsent && let Some(withdrawal) = self.state.planner(self.app()).withdrawal() {
             return Some(withdrawal);
         }
         self.state.due().pop()
@@ -361,7 +362,7 @@ impl World {
         if self.app().open().is_none_or(|open| open.written.is_some()) && !is_everywhere {
             return Err("17: the switch is reported as written, and a provider lacks it".into());
         }
-        self.state.forget_past();
+        self.state.reduce(State::forget_past);
         Ok(())
     }
 

@@ -1,11 +1,12 @@
-//! Invariant 1, checked on a state of the core alone.
+//! Invariant 1, checked on a state of the rules alone.
 
-use quorate::core::{State, Switch};
+use quorate::rules::Switch;
+use quorate::telling::ClusterState;
 
 use super::tables::service_of;
 
 /// The violated invariant.
-pub fn violation(state: &State) -> Option<&'static str> {
+pub fn violation(state: &ClusterState) -> Option<&'static str> {
     let service = service_of(state);
     let switches: Vec<&Switch> = service.switches().collect();
     let epoch = service.epoch();

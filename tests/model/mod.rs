@@ -14,7 +14,8 @@ mod writes;
 
 use std::{collections::BTreeSet, fmt::Debug, hash::Hash, time::Instant};
 
-use quorate::{core::Sabotage, providers::Grade};
+use quorate::providers::Grade;
+use quorate::rules::Sabotage;
 use stateright::{Checker, HasDiscoveries, Model};
 
 use observations::Observations;

@@ -5,10 +5,11 @@
 
 use std::{collections::HashMap, sync::Mutex};
 
-use quorate::core::{
+use quorate::rules::{
     Action, Cause, Command, Epoch, Intent, LogTime, NodeId, Outcome, Position, Report, Response,
     Run, State,
 };
+use quorate::telling::ClusterState;
 use stateright::{Model, Property};
 
 use super::tables::{Numbered, REGIONS, region_number, service_of};
@@ -69,12 +70,12 @@ pub enum Event {
     Due,
 }
 
-/// The size of the model, and the numbered states of the core.
+/// The size of the model, and the numbered states of the rules.
 pub struct Observations {
     pub reports: u8,
     pub passes: u8,
     pub terms: u8,
-    states: Mutex<Numbered<State>>,
+    states: Mutex<Numbered<ClusterState>>,
     due: Mutex<HashMap<u16, bool>>,
 }
 
@@ -89,15 +90,15 @@ impl Observations {
         }
     }
 
-    fn keep(&self, mut state: State) -> u16 {
-        state.forget_past();
+    fn keep(&self, mut state: ClusterState) -> u16 {
+        state.reduce(State::forget_past);
         self.states.lock().unwrap().number(
             serde_json::to_string(&state).expect("a state is JSON"),
             state,
         )
     }
 
-    fn core(&self, number: u16) -> State {
+    fn core(&self, number: u16) -> ClusterState {
         (*self.states.lock().unwrap().get(number)).clone()
     }
 }
@@ -109,7 +110,7 @@ impl World {
         Command::stamped(LogTime(self.now), wall, action)
     }
 
-    fn apply(&self, state: &mut State, action: Action) -> Response {
+    fn apply(&self, state: &mut ClusterState, action: Action) -> Response {
         state.apply(
             Position {
                 term: self.term.into(),
@@ -130,7 +131,7 @@ impl World {
             .count()
     }
 
-    fn run_due_switches(&mut self, state: &mut State) {
+    fn run_due_switches(&mut self, state: &mut ClusterState) {
         for intent in state.due() {
             let (service, epoch, to) = (
                 intent.service.clone(),
@@ -173,7 +174,7 @@ impl Model for Observations {
     type Action = Event;
 
     fn init_states(&self) -> Vec<World> {
-        let mut state = State::default();
+        let mut state = ClusterState::default();
         let sites = (1..=3)
             .zip(["a", "b", "c"].map(|site| site.parse().unwrap()))
             .collect();
@@ -229,7 +230,7 @@ impl Model for Observations {
         // A failure counts only after the probe has passed. Both regions were up for long.
         let passes = (1..=3).map(|node| report(&state, node, None)).collect();
         world.apply(&mut state, Action::Reports(passes));
-        state.forget_reports();
+        state.reduce(State::forget_reports);
         world.now = STEP;
         world.apply(&mut state, Action::Tick);
         world.core = self.keep(state);
@@ -345,7 +346,7 @@ impl Model for Observations {
 }
 
 /// A site's report; `None`: it sees both regions up.
-fn report(state: &State, node: NodeId, view: Option<SiteView>) -> Report {
+fn report(state: &ClusterState, node: NodeId, view: Option<SiteView>) -> Report {
     let run = |(region, ids): (u8, &Vec<_>)| Run {
         endpoint: ids[0],
         outcome: if view == Some(SiteView::Down(region)) {
@@ -358,8 +359,8 @@ fn report(state: &State, node: NodeId, view: Option<SiteView>) -> Report {
         before: None,
         reason: String::new(),
         dependencies: vec![],
-        recent: quorate::core::Recent::default(),
-        warnings: quorate::core::Warnings::default(),
+        recent: quorate::rules::Recent::default(),
+        warnings: quorate::rules::Warnings::default(),
     };
     let blind = (view == Some(SiteView::Blind)).then(|| "most controls fail".to_owned());
     let runs = (0..)

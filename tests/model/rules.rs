@@ -1,7 +1,7 @@
 //! The invariants as properties of the write model, and states that it must reach so that the properties mean something.
 
-use quorate::core::{Cause, Switch, SwitchStatus};
 use quorate::providers::{ConditionalWrite, FenceReading, Grade, Reading};
+use quorate::rules::{Cause, Switch, SwitchStatus};
 use stateright::{Model, Property};
 
 use super::tables::{Reaction, service_of};

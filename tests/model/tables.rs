@@ -5,14 +5,15 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::core::{
+use quorate::leader::plan::{DesiredRecord, WriteDecision, decide_write};
+use quorate::leader::reconcile::{SyncStatus, compare};
+use quorate::providers::{ConditionalWrite, FenceReading, Grade, Reading};
+use quorate::rules::{
     Action, Cause, ClusterId, Command, EndpointId, Epoch, Fence, Intent, LogTime, Outcome,
     Position, Record, Report, Response, RolloutChange, RolloutPlan, RrSet, Rule, Run, ServiceName,
     ServiceState, Share, State,
 };
-use quorate::leader::plan::{DesiredRecord, WriteDecision, decide_write};
-use quorate::leader::reconcile::{SyncStatus, compare};
-use quorate::providers::{ConditionalWrite, FenceReading, Grade, Reading};
+use quorate::telling::ClusterState;
 
 /// The regions by preference. All three sites see the first one down and the second one up.
 pub const REGIONS: [&str; 2] = ["west", "east"];
@@ -90,7 +91,7 @@ pub enum Reaction {
     Nothing,
 }
 
-/// What the model needs to know about a state of the core.
+/// What the model needs to know about a state of the rules.
 #[derive(Debug, Clone, Copy)]
 pub struct Facts {
     /// The last epoch.
@@ -112,7 +113,7 @@ pub struct Facts {
 }
 
 impl Facts {
-    fn of(state: &State) -> Self {
+    fn of(state: &ClusterState) -> Self {
         let service = service_of(state);
         let small = |epoch: Epoch| u8::try_from(epoch.0).unwrap();
         let task = match service.open() {
@@ -146,7 +147,7 @@ impl Facts {
 
 #[derive(Default)]
 pub struct Tables {
-    pub states: Numbered<State>,
+    pub states: Numbered<ClusterState>,
     facts: Vec<Facts>,
     pub readings: Numbered<Reading>,
     pub changes: Numbered<ConditionalWrite>,
@@ -162,7 +163,7 @@ pub struct Tables {
     pub east_dies: bool,
 }
 
-pub fn service_of(state: &State) -> &ServiceState {
+pub fn service_of(state: &ClusterState) -> &ServiceState {
     state.services().values().next().expect("one service")
 }
 
@@ -208,7 +209,7 @@ pub fn source(cluster: u8, policy: &str) -> String {
 impl Tables {
     /// A cluster with an open adoption in `west` under epoch 1, or a finished one.
     pub fn cluster(&mut self, cluster: u8, adopted: bool, rollout: bool) -> u16 {
-        let mut state = State::default();
+        let mut state = ClusterState::default();
         let at = Position { term: 1, index: 1 };
         state.set_voters(
             at,
@@ -282,15 +283,15 @@ impl Tables {
                 action: passes,
             },
         );
-        state.forget_observations();
+        state.reduce(State::forget_observations);
         let first = self.state(state);
         self.first.push(first);
         first
     }
 
     /// Numbers a state without its irrelevant parts, so that fewer states differ.
-    fn state(&mut self, mut state: State) -> u16 {
-        state.forget_details();
+    fn state(&mut self, mut state: ClusterState) -> u16 {
+        state.reduce(State::forget_details);
         let facts = Facts::of(&state);
         let number = self.states.number(
             serde_json::to_string(&state).expect("a state is JSON"),
@@ -363,7 +364,7 @@ impl Tables {
         let action = self.action(&state, entry);
         state.apply(position, &Command::stamped(state.log_time(), 0, action));
         if forget {
-            state.forget_observations();
+            state.reduce(State::forget_observations);
         }
         let number = self.state(state);
         let (before, after) = (self.facts(log).epoch, self.facts(number).epoch);
@@ -393,7 +394,7 @@ impl Tables {
         due
     }
 
-    fn action(&self, state: &State, entry: Entry) -> Action {
+    fn action(&self, state: &ClusterState, entry: Entry) -> Action {
         let current = service_of(state);
         let service: ServiceName = current.config().name.clone();
         let intent = |to: &str, cause| {
@@ -517,15 +518,15 @@ impl Tables {
 }
 
 /// The record while a region is active.
-pub fn answers(state: &State, to: u8) -> (Record, RrSet) {
+pub fn answers(state: &ClusterState, to: u8) -> (Record, RrSet) {
     let share = (to == BOTH).then(|| Share {
         region: REGIONS[1].parse().unwrap(),
         percent: 50,
     });
     let region = REGIONS[usize::from(to % BOTH)].parse().unwrap();
-    let placement = quorate::core::Placement {
+    let placement = quorate::rules::Placement {
         share,
-        ..quorate::core::Placement::whole(&region)
+        ..quorate::rules::Placement::whole(&region)
     };
     placement
         .answers(service_of(state).config())
@@ -534,7 +535,7 @@ pub fn answers(state: &State, to: u8) -> (Record, RrSet) {
 }
 
 /// A report of each site.
-fn reports(state: &State, outcome: impl Fn(usize) -> Outcome) -> Vec<Report> {
+fn reports(state: &ClusterState, outcome: impl Fn(usize) -> Outcome) -> Vec<Report> {
     let service = service_of(state);
     let run = |(region, ids): (usize, &Vec<EndpointId>)| Run {
         endpoint: ids[0],
@@ -544,8 +545,8 @@ fn reports(state: &State, outcome: impl Fn(usize) -> Outcome) -> Vec<Report> {
         before: None,
         reason: String::new(),
         dependencies: vec![],
-        recent: quorate::core::Recent::default(),
-        warnings: quorate::core::Warnings::default(),
+        recent: quorate::rules::Recent::default(),
+        warnings: quorate::rules::Warnings::default(),
     };
     let report = |node: &u64| Report {
         node: *node,

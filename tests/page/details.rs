@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate::api::page::Access;
-use quorate::core::{Action, Response};
+use quorate::rules::{Action, Response};
 
 use super::fleet::{self, EU};
 use super::placements::{drain, mixed};

@@ -1,4 +1,4 @@
-//! The page words the findings of the core, and each of them once.
+//! The page words the findings of the log, and each of them once.
 
 use std::sync::atomic::Ordering;
 

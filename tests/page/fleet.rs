@@ -5,8 +5,9 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use quorate::api::cluster::Cluster;
-use quorate::core::{Action, Cause, Epoch, Intent, Response, ServiceName, State};
+use quorate::rules::{Action, Cause, Epoch, Intent, Response, ServiceName};
 use quorate::service_file;
+use quorate::telling::ClusterState;
 
 use super::APP;
 use crate::cli::fake::Fake;
@@ -29,13 +30,13 @@ pub fn file(i: usize) -> String {
     file.replace("113.10", &format!("113.{}", i % 250 + 1))
 }
 
-pub fn state_of(fake: &Fake) -> State {
-    let mut copy = State::default();
+pub fn state_of(fake: &Fake) -> ClusterState {
+    let mut copy = ClusterState::default();
     fake.with_state(&mut |state, _| copy = state.clone());
     copy
 }
 
-fn holding(state: State) -> Arc<Fake> {
+fn holding(state: ClusterState) -> Arc<Fake> {
     let fake = Fake::holding("production", state);
     fake.has_write_error.store(false, Ordering::Relaxed);
     fake.has_expiring_certificate
@@ -44,7 +45,7 @@ fn holding(state: State) -> Arc<Fake> {
 }
 
 /// Services that were adopted, and of which no node has reported yet.
-fn adopted(files: impl Iterator<Item = String>) -> State {
+fn adopted(files: impl Iterator<Item = String>) -> ClusterState {
     let fake = Fake::new();
     for source in files {
         let (service, _) = service_file::parse(&source).unwrap();
@@ -93,7 +94,7 @@ fn deliver(fake: &Fake, service: ServiceName, epoch: Epoch) {
     );
 }
 
-fn after_a_calm_week(state: State) -> Arc<Fake> {
+fn after_a_calm_week(state: ClusterState) -> Arc<Fake> {
     let fake = holding(state);
     fake.report(|_, _| true);
     fake.pass(Duration::from_hours(8 * 24));
@@ -106,7 +107,7 @@ pub fn of(files: impl IntoIterator<Item = String>) -> Arc<Fake> {
 }
 
 pub fn calm(services: usize) -> Arc<Fake> {
-    static THOUSAND: LazyLock<State> = LazyLock::new(|| adopted((0..1_000).map(file)));
+    static THOUSAND: LazyLock<ClusterState> = LazyLock::new(|| adopted((0..1_000).map(file)));
     if services == 1_000 {
         after_a_calm_week(THOUSAND.clone())
     } else {

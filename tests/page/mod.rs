@@ -20,7 +20,7 @@ use http_body_util::BodyExt;
 use quorate::api::http;
 use quorate::api::metrics::{Counters, NodeAnswers};
 use quorate::api::page::{self, Access};
-use quorate::core::{Action, Actor, Freeze, Response};
+use quorate::rules::{Action, Actor, Freeze, Response};
 use quorate::runtime::Listener;
 use quorate::secret::Secret;
 use serde_json::{Value, json};

@@ -6,7 +6,7 @@ use quorate::api::{
     http::Answers,
     metrics::{Counters, NodeAnswers},
 };
-use quorate::core::{Action, Response};
+use quorate::rules::{Action, Response};
 
 use super::APP;
 use super::fleet::{self, EU};

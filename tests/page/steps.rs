@@ -5,7 +5,7 @@ use quorate::api::{
     metrics::{Counters, NodeAnswers},
     page::Access,
 };
-use quorate::core::Intervention;
+use quorate::rules::Intervention;
 
 use super::overview::Routes;
 use super::{Page, browser};

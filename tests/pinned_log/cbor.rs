@@ -1,4 +1,4 @@
-//! CBOR without the core's types: bytes, and how to show and compare them.
+//! CBOR without the product's types: bytes, and how to show and compare them.
 
 use ciborium::Value;
 use serde::de::DeserializeOwned;

@@ -1,4 +1,4 @@
-//! The file of a pinned log: an array of [`History`], as CBOR in gzip. It has no type of the core.
+//! The file of a pinned log: an array of [`History`], as CBOR in gzip. It has no type of the product.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -50,8 +50,8 @@ pub enum Input {
 }
 
 pub fn read(release: &str) -> Vec<History> {
-    let core = env!("CARGO_MANIFEST_DIR");
-    let path = format!("{core}/../../tests/fixtures/released/{release}/log.cbor.gz");
+    let manifest = env!("CARGO_MANIFEST_DIR");
+    let path = format!("{manifest}/../../tests/fixtures/released/{release}/log.cbor.gz");
     let mut bytes = vec![];
     GzDecoder::new(File::open(&path).expect(&path))
         .read_to_end(&mut bytes)

@@ -1,13 +1,14 @@
-//! The living core, with bytes in and bytes out. It makes the calls that `src/raft` makes in `applied.rs` and `backup.rs`.
+//! The living code, with bytes in and bytes out. It makes the calls that `src/raft` makes in `applied.rs` and `backup.rs`.
 
-use quorate_core::{Position, Stamp, State};
+use quorate_rules::{Position, Stamp};
+use quorate_telling::ClusterState;
 use sha2::{Digest, Sha256};
 
 use crate::cbor::Bytes;
 use crate::fixture::{Entry, Input};
 
 #[derive(Default)]
-pub struct Machine(pub State);
+pub struct Machine(pub ClusterState);
 
 impl Machine {
     pub fn from_snapshot(snapshot: &Bytes) -> Result<Self, String> {
@@ -18,7 +19,7 @@ impl Machine {
         Self::checked(packed.decode()?)
     }
 
-    fn checked(state: State) -> Result<Self, String> {
+    fn checked(state: ClusterState) -> Result<Self, String> {
         state
             .check()
             .map_err(|why| format!("counts as damaged: {why}"))?;

@@ -1,16 +1,17 @@
-//! An entry never changes its meaning: the living core must repeat what each release did with a log of random entries.
+//! An entry never changes its meaning: the living code must repeat what each release did with a log of random entries.
 //!
-//! If a test here fails, nodes of two releases would disagree about one log. Mend the core, and leave the fixture as it is.
+//! If a test here fails, nodes of two releases would disagree about one log. Mend the code, and leave the fixture as it is.
 //!
-//! The replay calls the core only in [`machine`]. To pin a release, run this at its commit, then add it to [`RELEASES`]:
+//! The replay calls the product only in [`machine`]. To pin a release, run this at its commit, then add it to [`RELEASES`]:
 //!
 //! ```sh
 //! QUORATE_PIN_LOG=$PWD/tests/fixtures/released/COMMIT/log.cbor.gz \
-//!     cargo test -p quorate-core --test pinned_log -- --ignored
+//!     cargo test -p quorate-telling --test pinned_log -- --ignored
 //! ```
 
 mod cbor;
 mod coverage;
+mod decisions;
 mod fixture;
 mod generator;
 mod machine;
@@ -43,9 +44,14 @@ fn check_histories(check: fn(&History) -> Result<(), String>) {
                 .try_for_each(|worker| worker.join().unwrap())
         });
         if let Err(difference) = result {
-            panic!("the core differs from {release} in {difference}");
+            panic!("the code differs from {release} in {difference}");
         }
     }
+}
+
+#[test]
+fn the_rules_alone_decide_what_they_did_in_each_release() {
+    check_histories(decisions::by_the_rules);
 }
 
 #[test]
@@ -95,7 +101,7 @@ fn pin_this_release() {
     let has_test_rules = cfg!(feature = "testing");
     assert!(
         !has_test_rules,
-        "no release has the feature `testing`: build only `-p quorate-core`"
+        "no release has the feature `testing`: build only `-p quorate-telling`"
     );
     assert!(
         !path.exists(),

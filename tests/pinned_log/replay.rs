@@ -63,7 +63,7 @@ fn replay(
             )
         };
         let response = catch_unwind(AssertUnwindSafe(|| machine.apply(entry)))
-            .unwrap_or_else(|_| Err("makes the core panic".into()))
+            .unwrap_or_else(|_| Err("makes the code panic".into()))
             .map_err(|why| fail(format!("it {why}")))?;
 
         if let (Some(pinned), Some(living)) = (&entry.response, &response)

@@ -5,10 +5,10 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 use hickory_proto::op::{Message, MessageType, ResponseCode};
 use hickory_proto::rr::rdata::{A, CNAME};
 use hickory_proto::rr::{Name, RData, Record};
-use quorate::core::{
+use quorate::probe::probe_once;
+use quorate::rules::{
     Check, DnsCheck, GrpcCheck, Outcome, Probe, RecordType, RecordValue, TcpCheck,
 };
-use quorate::probe::probe_once;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UdpSocket};
 use tonic_health::ServingStatus;
@@ -275,7 +275,7 @@ async fn grpc_health() {
             target: target(address),
             tls: None,
             service: service.into(),
-            access: quorate::core::Access::default(),
+            access: quorate::rules::Access::default(),
         };
         outcome(Check::Grpc(check), timeout).await
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::core::{Check, DETAIL_LIMIT, Observation};
+use quorate::rules::{Check, DETAIL_LIMIT, Observation};
 
 use super::{ask, get};
 use crate::common::servers::{Behaviour, http, response};

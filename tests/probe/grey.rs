@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use quorate::core::fixtures::{Cluster, service};
-use quorate::core::{
-    Action, Cause, Command, Endpoint, Epoch, Failback, Intent, LogTime, Observation, Position,
-    Response, State,
-};
 use quorate::probe::ReportTracker;
+use quorate::rules::{
+    Action, Cause, Command, Endpoint, Epoch, Failback, Intent, LogTime, Observation, Position,
+    Response,
+};
+use quorate::telling::ClusterState;
+use quorate::telling::fixtures::{Cluster, service};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -16,7 +17,7 @@ const MINUTE: u32 = 30;
 const DAY: u32 = 24 * 60 * MINUTE;
 
 struct World {
-    state: State,
+    state: ClusterState,
     trackers: Vec<ReportTracker>,
     endpoints: Vec<Endpoint>,
     random: StdRng,
@@ -124,7 +125,10 @@ impl World {
     fn degradation(&self) -> Option<String> {
         let app = &self.state.services()["app"];
         let eu = &app.config().regions[0];
-        self.state.degradation(app, eu).map(|why| why.to_string())
+        self.state
+            .health(app)
+            .degradation(eu)
+            .map(|why| why.to_string())
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use quorate::core::{Check, HttpCheck, Outcome, Scalar};
+use quorate::rules::{Check, HttpCheck, Outcome, Scalar};
 
 use super::{ask, get};
 use crate::common::servers::{Behaviour, http, response, vacant};

@@ -15,9 +15,9 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use quorate::aws::dynamodb::DynamoDb;
 use quorate::aws::{Access, Settings};
-use quorate::core::{Check, HttpCheck, Observation, Probe, Target};
 use quorate::probe::networks::Networks;
 use quorate::probe::{Client, probe_once};
+use quorate::rules::{Check, HttpCheck, Observation, Probe, Target};
 use quorate::service_file;
 use rustls::RootCertStore;
 

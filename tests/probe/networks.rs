@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use quorate::aws::dynamodb::DynamoDb;
 use quorate::aws::{Access, Settings};
-use quorate::core::{Check, DnsCheck, GrpcCheck, Probe, RecordType, Target, TcpCheck};
 use quorate::probe::networks::Networks;
 use quorate::probe::{Client, probe_once};
+use quorate::rules::{Check, DnsCheck, GrpcCheck, Probe, RecordType, Target, TcpCheck};
 use rustls::RootCertStore;
 use tokio::net::TcpListener;
 
@@ -54,7 +54,7 @@ fn checks(target: &Target) -> [Check; 4] {
             target: target.clone(),
             tls: None,
             service: String::new(),
-            access: quorate::core::Access::default(),
+            access: quorate::rules::Access::default(),
         }),
     ]
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
-use quorate::core::{
+use quorate::probe::{ENDED_LIMIT, ReportTracker};
+use quorate::rules::{
     Check, Endpoint, EndpointId, NodeId, Observation, Outcome, Probe, REPORT_LIMIT, Report, Run,
     Target, TcpCheck,
 };
-use quorate::probe::{ENDED_LIMIT, ReportTracker};
 
 const NODE: NodeId = 1;
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -357,7 +357,7 @@ fn a_steady_state_of_a_thousand_endpoints_costs_a_few_bytes() {
     assert!(bytes.len() <= 60, "{} bytes", bytes.len());
 }
 
-/// Treats reports as the state does (the rules in `core::report`), and keeps the history that they contain.
+/// Treats reports as the state does (the rules in `rules/reports/node.rs`), and keeps the history that they contain.
 #[derive(Default)]
 struct Receiver {
     last: u64,

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use quorate::core::{Catalogue, Check, Endpoint, EndpointId, Outcome, Probe};
 use quorate::probe::{Control, Options, Phase, Prober, public_roots, start};
+use quorate::rules::{Catalogue, Check, Endpoint, EndpointId, Outcome, Probe};
 use tokio::sync::watch;
 
 use super::{client, get};

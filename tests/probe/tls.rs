@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate::core::{Check, GrpcCheck, Outcome, Tls};
 use quorate::probe::Client;
+use quorate::rules::{Check, GrpcCheck, Outcome, Tls};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair,
 };
@@ -201,7 +201,7 @@ async fn grpc_health_over_tls() {
             target: target(address),
             tls: Some(tls),
             service: String::new(),
-            access: quorate::core::Access::default(),
+            access: quorate::rules::Access::default(),
         };
         let seen = ask_with(&client, Check::Grpc(check), LONG).await;
         if seen.outcome == Outcome::Pass {

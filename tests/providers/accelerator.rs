@@ -5,11 +5,11 @@ use std::{process::Command, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use quorate::aws::{Keys, Settings};
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::providers::global_accelerator::{Accelerator, AcceleratorConfig};
 use quorate::providers::{
     ConditionalWrite, FenceReading, Finding, Provider, ProviderError, Reading,
 };
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::secret::Secret;
 use tokio::task::JoinHandle;
 

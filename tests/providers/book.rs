@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate::core::Record;
+use quorate::rules::Record;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

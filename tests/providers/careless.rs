@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use quorate::core::Record;
 use quorate::providers::{ConditionalWrite, Grade, Provider, ProviderError, Reading, Receipt};
+use quorate::rules::Record;
 
 use crate::providers::contract::{Handle, Operation, Subject, Trouble, Truth};
 

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate::core::{Epoch, RecordValue, RrSet};
 use quorate::providers::{ConditionalWrite, FenceReading, Grade, ProviderError, Reading};
+use quorate::rules::{Epoch, RecordValue, RrSet};
 
 use crate::providers::contract::{
     Bench, Operation, Outcome, RETRY_AFTER, Trouble, epoch_of, truth_of,

@@ -1,9 +1,9 @@
 //! Records and writes for the providers' own tests.
 
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::providers::{
     ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt,
 };
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 
 use crate::providers::contract::CLUSTER;
 

@@ -1,9 +1,9 @@
 //! The calls of a node's checks, counted at the server. The tests of `node::record_checks` count the checks of a day.
 
-use quorate::core::Record;
 use quorate::inspect::write_check::{Cause, check_in_full};
 use quorate::providers::Providers;
 use quorate::providers::inspect::{Inspectors, read_only};
+use quorate::rules::Record;
 
 use super::contract::{Bench, Handle, Operation, Outcome, Trouble};
 

@@ -4,10 +4,10 @@
 use std::{collections::BTreeMap, process::Command, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use quorate::core::{Record, RecordType, RuleOutcome};
 use quorate::providers::cloudflare::{Cloudflare, CloudflareConfig};
 use quorate::providers::inspect::subject;
 use quorate::providers::{Finding, Grade, Provider, ProviderError};
+use quorate::rules::{Record, RecordType, RuleOutcome};
 use quorate::secret::Secret;
 use serde_json::json;
 
@@ -337,7 +337,7 @@ async fn a_switch_keeps_ids_proxy_comment_and_tags() {
 async fn ttls_outside_cloudflares_range_are_adjusted_and_reported() {
     let (fake, cloudflare) = fenced().await;
     for (ttl, published) in [(5, 60), (86_400, 86_400), (604_800, 86_400), (1, 60)] {
-        let record = quorate::core::Record { ttl, ..www() };
+        let record = quorate::rules::Record { ttl, ..www() };
         assert_eq!(
             cloudflare.normalize(&rrset(RecordType::A, ttl, &[US])).ttl,
             published
@@ -410,7 +410,7 @@ async fn aliases_new_records_and_other_zones() {
         "{error:?}"
     );
 
-    let other = quorate::core::Record {
+    let other = quorate::rules::Record {
         zone: "example.invalid".parse().unwrap(),
         name: "www.example.invalid".parse().unwrap(),
         ..www()

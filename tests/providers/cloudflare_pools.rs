@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::providers::cloudflare::CloudflareConfig;
 use quorate::providers::cloudflare::pools::{CloudflarePools, CloudflarePoolsConfig};
 use quorate::providers::inspect::subject::{CREDENTIALS, PERMISSIONS, ZONE as ZONE_FINDING};
 use quorate::providers::{ConditionalWrite, Finding, Grade, Provider, ProviderError, Receipt};
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::secret::Secret;
 use serde_json::{Value, json};
 

@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
 };
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 
 use crate::providers::cases::{self, Case};
 

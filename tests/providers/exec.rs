@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use quorate::core::{Record, RecordType};
 use quorate::providers::custom::exec::{Exec, ExecConfig};
 use quorate::providers::{Grade, Provider, ProviderError, for_service};
+use quorate::rules::{Record, RecordType};
 use serde_json::{Value, json};
 
 use crate::common::dns_server::available;
@@ -426,7 +426,7 @@ async fn no_odd_answer_passes_the_check() {
             panic!("{fault}: {findings:?}")
         };
         assert!(
-            found.outcome != quorate::core::RuleOutcome::Pass && found.detail.contains(words),
+            found.outcome != quorate::rules::RuleOutcome::Pass && found.detail.contains(words),
             "{found:?}"
         );
     }

@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use quorate::core::{Record, RecordType};
 use quorate::providers::ovh::{Ovh, OvhConfig};
+use quorate::rules::{Record, RecordType};
 use quorate::secret::Secret;
 
 use crate::common::fake_ovh::balancer::FakeFarm;

@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::{Record, RecordType};
 use quorate::providers::custom::exec::{Exec, ExecConfig};
 use quorate::providers::{FenceReading, Grade, ProviderError};
+use quorate::rules::{Record, RecordType};
 use tempfile::TempDir;
 
 use crate::cluster::stage::{Health, POLICY, Regions};

@@ -1,7 +1,7 @@
 //! Answers that prove nothing, and what a check must make of them.
 
-use quorate::core::RuleOutcome;
 use quorate::providers::Finding;
+use quorate::rules::RuleOutcome;
 
 use crate::common::fake_http::Reply;
 

@@ -1,7 +1,7 @@
 //! A check passes only on the answer that proves it. Each provider's test gives other answers to each call of its check.
 
-use quorate::core::RuleOutcome;
 use quorate::providers::Finding;
+use quorate::rules::RuleOutcome;
 use serde_json::json;
 
 use super::contract::Subject;

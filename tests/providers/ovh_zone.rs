@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate::core::{Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::providers::ovh::{Ovh, OvhConfig};
 use quorate::providers::{ConditionalWrite, Provider, Receipt, Result};
+use quorate::rules::{Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::secret::Secret;
 
 use super::route53::record;

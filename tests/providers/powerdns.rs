@@ -3,10 +3,10 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use quorate::core::{Record, RecordType, RuleOutcome};
 use quorate::providers::inspect::subject;
 use quorate::providers::powerdns::{PowerDns, PowerDnsConfig};
 use quorate::providers::{Grade, Provider, ProviderError, Reading};
+use quorate::rules::{Record, RecordType, RuleOutcome};
 use quorate::secret::Secret;
 
 use crate::common::fault_proxy::FaultProxy;

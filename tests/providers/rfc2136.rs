@@ -3,8 +3,8 @@
 use std::{any::Any, net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
-use quorate::core::{Record, RecordType};
 use quorate::providers::rfc2136::{Rfc2136, Rfc2136Config};
+use quorate::rules::{Record, RecordType};
 use quorate::secret::Secret;
 
 use crate::common::dns_fault_proxy::{DnsFaultProxy, Fault};

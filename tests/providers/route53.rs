@@ -8,9 +8,9 @@ use async_trait::async_trait;
 use aws_smithy_types::{DateTime, date_time::Format};
 use futures::future::join_all;
 use quorate::aws::{Keys, Settings};
-use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::providers::route53::{Partition, Route53, Route53Config};
 use quorate::providers::{ConditionalWrite, Provider, ProviderError, Reading};
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::secret::Secret;
 
 use crate::common::fault_proxy::{Fault, FaultProxy, Reply};

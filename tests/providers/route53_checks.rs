@@ -1,9 +1,9 @@
 //! What real Route 53 does and ministack does not: it refuses aliases, escapes `*`, and has health checks and partitions.
 
 use futures::future::join_all;
-use quorate::core::{Part, Record, RecordType, RecordValue, RegionName, RrSet, RuleOutcome};
 use quorate::providers::route53::{Route53, Route53Config};
 use quorate::providers::{ConditionalWrite, Provider, ProviderError};
+use quorate::rules::{Part, Record, RecordType, RecordValue, RegionName, RrSet, RuleOutcome};
 
 use super::route53::{config, record, switch};
 use crate::common::fake_http::{Call, FakeHttp, Reply};

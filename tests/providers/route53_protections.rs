@@ -1,9 +1,9 @@
 //! Route 53 has one code for a stale write, a protection and every other fault of a batch. Checks and writes must tell them apart.
 
 use futures::future::join_all;
-use quorate::core::{Record, RecordType};
 use quorate::providers::route53::{Route53, Route53Config};
 use quorate::providers::{Provider, ProviderError};
+use quorate::rules::{Record, RecordType};
 
 use super::changes::{EU, FENCE, US, ZONE, nothing, rrset, www};
 use super::no_proof::Conclusion::{self, Failed, Inconclusive, Proven, Unknown};

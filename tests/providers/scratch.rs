@@ -1,7 +1,7 @@
 //! What `provider test` needs from a provider: a held write reaches the server, and a removal takes only what was read.
 
-use quorate::core::{Epoch, Fence, Record, RecordValue, RrSet};
 use quorate::providers::{ConditionalWrite, FenceReading, Grade, ProviderError, Reading};
+use quorate::rules::{Epoch, Fence, Record, RecordValue, RrSet};
 
 use super::contract::{CLUSTER, Subject};
 use super::{

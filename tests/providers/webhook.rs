@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::{Record, RecordType};
 use quorate::providers::custom::webhook::{Webhook, WebhookConfig};
 use quorate::providers::{Grade, Provider, ProviderError, for_service};
+use quorate::rules::{Record, RecordType};
 use quorate::secret::Secret;
 
 use crate::common::dns_server::available;

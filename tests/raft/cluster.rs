@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorate::api::connections::{Limits, verified};
-use quorate::core::{Action, Command, LogTime, NodeId, Position, Report};
 use quorate::raft::{Member, Options, PeerHandler, Raft, ReportAnswer, create_store};
+use quorate::rules::{Action, Command, LogTime, NodeId, Position, Report};
 use quorate::runtime::Listener;
+use quorate::telling::ClusterState;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tonic::{Status, transport::Server};
@@ -134,6 +135,7 @@ impl Cluster {
     pub fn options(&self, id: NodeId) -> Options {
         let routes = self.links.iter().filter(|((from, _), _)| *from == id);
         Options {
+            machine_type: ClusterState::TYPE,
             node: id,
             data: self.dir.path().join(id.to_string()),
             round_trip: ROUND_TRIP,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::core::{Report, Response};
 use quorate::raft::{ANSWER_TIMEOUT, MemberError, ProposeError, Raft, StartError};
+use quorate::rules::{Report, Response};
 
 use crate::common::eventually;
 use crate::raft::cluster::{Cluster, LIMIT, ROUND_TRIP, tick};

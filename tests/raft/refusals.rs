@@ -1,8 +1,8 @@
 //! Callers that a node's peer listener must refuse.
 
-use quorate::core::NodeId;
 use quorate::proto::raft as pb;
 use quorate::proto::raft::peer_service_client::PeerServiceClient;
+use quorate::rules::NodeId;
 use quorate::tls::{ANY_NODE, Identity, PeerTls, Role, node_name};
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 use tonic::{Code, Status};

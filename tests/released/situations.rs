@@ -4,8 +4,9 @@
 
 use std::fs;
 
-use quorate::core::{Action, ActionAnswer, Response, RuleOutcome, StepReport, Version};
 use quorate::raft::Backup;
+use quorate::rules::{Action, ActionAnswer, Response, RuleOutcome, StepReport, Version};
+use quorate::telling::ClusterState;
 use serde_json::{Value, json};
 
 use super::stored::{ask, offline, open, serve, text, unpack};
@@ -185,7 +186,11 @@ async fn a_waiting_approval_and_a_step_under_way_are_finished_with_valid_evidenc
 #[tokio::test]
 async fn a_store_and_a_backup_keep_their_cluster_version() {
     for release in releases_with_version_1() {
-        let backup = Backup::decode(&fs::read(fixture(release, "stored/backup")).unwrap()).unwrap();
+        let backup = Backup::decode(
+            &fs::read(fixture(release, "stored/backup")).unwrap(),
+            ClusterState::TYPE,
+        )
+        .unwrap();
         let young = open(unpack(release, "-young").path()).await;
         let old = open(unpack(release, "").path()).await;
         for kept in [backup, young, old] {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use quorate::raft::{Backup, StoppedNode, create_store};
+use quorate::telling::ClusterState;
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
@@ -94,7 +95,7 @@ fn gunzip(release: &str, name: &str, dir: &TempDir) -> PathBuf {
 }
 
 pub(super) async fn open(data: &Path) -> Backup {
-    StoppedNode::open(data)
+    StoppedNode::open(data, ClusterState::TYPE)
         .unwrap()
         .own_state(0)
         .await
@@ -105,7 +106,7 @@ pub(super) async fn open(data: &Path) -> Backup {
 /// Today's servers with this state.
 pub(super) async fn serve(backup: &Backup) -> World {
     let (fake, pki) = (
-        Fake::holding(CLUSTER, backup.state().clone()),
+        Fake::holding(CLUSTER, backup.machine::<ClusterState>().clone()),
         Pki::new(CLUSTER),
     );
     let server = pki.serve(fake.clone()).await;
@@ -286,8 +287,11 @@ async fn each_store_has_everything_that_its_release_showed() {
 async fn a_converted_state_is_still_whole_in_the_format_of_today() {
     for release in RELEASES {
         let converted = open(unpack(release, "").path()).await;
-        let again = Backup::decode(&converted.encode()).unwrap();
-        assert!(again.state() == converted.state(), "{release}");
+        let again = Backup::decode(&converted.encode(), ClusterState::TYPE).unwrap();
+        assert!(
+            again.machine::<ClusterState>() == converted.machine::<ClusterState>(),
+            "{release}"
+        );
     }
 }
 
@@ -461,7 +465,7 @@ async fn a_backup_of_a_release_has_everything() {
             offline(&["backup", "--check", text(&file)]).await["cluster"],
             CLUSTER
         );
-        let backup = Backup::decode(&fs::read(file).unwrap()).unwrap();
+        let backup = Backup::decode(&fs::read(file).unwrap(), ClusterState::TYPE).unwrap();
         let mut then = expected(release, "");
         // The backup of 1fcfdca is from within the TTL after the last failover of incident 3. The answers are from after it.
         for incident in then["incidents"].as_array_mut().into_iter().flatten() {

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, SystemTime};
 
-use quorate::core::{Actor, Sabotage};
 use quorate::raft::simulated::Disk;
 use quorate::raft::{Backup, Member, Restoration};
+use quorate::rules::{Actor, Sabotage};
 use quorate::runtime::simulated::{ClockShift, INTERNET};
+use quorate::telling::ClusterState;
 use quorate::tls::{Identity, PeerTls, Role, pki};
 use tempfile::TempDir;
 use tokio::runtime::{Handle, Id};
@@ -206,7 +207,7 @@ impl Cluster {
             reason: "all nodes are lost".to_owned(),
             now: START + clock::now(),
         };
-        let backup = Backup::decode(backup).expect("the cluster's own backup");
+        let backup = Backup::decode(backup, ClusterState::TYPE).expect("the cluster's own backup");
         self.hosts[&id].disk.restore(backup, restoration).unwrap();
         self.world.lock().restored_at = Some(clock::now());
         id

@@ -37,7 +37,7 @@ use std::env;
 use std::process::exit;
 use std::time::{Duration, Instant};
 
-use quorate::core::Sabotage;
+use quorate::rules::Sabotage;
 
 use self::judges::known::KNOWN_FAULTS;
 use self::script::Script;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::config::{Config, DynamodbSection, HttpAccess, NodeSection, Timing, TlsSection};
-use quorate::core::{Check, ClusterId, Probe, Target, TcpCheck};
 use quorate::node::{self, NodeDeps};
 use quorate::notify::{self, Channel, ChannelConfig};
 use quorate::probe::{access::ProbeAccess, networks::Networks};
 use quorate::providers::{self, Providers};
+use quorate::rules::{Check, ClusterId, Probe, Target, TcpCheck};
 use quorate::runtime::{WallClock, simulated::ClockShift, telemetry::LogSection};
 use quorate::secret::Secret;
 use tokio::runtime::Handle;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use quorate::core::Sabotage;
 use quorate::proto::v1::Phase;
+use quorate::rules::Sabotage;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 

@@ -30,7 +30,7 @@ use super::store::writer::COMMITTED_DELAY;
 use super::store::{self, StoreKey};
 use super::types::{Entry, LogId, TypeConfig, Vote, position};
 use super::{Backup, Restoration};
-use quorate_core::{ClusterId, NodeId, Position};
+use quorate_rules::{ClusterId, MachineType, NodeId, Position};
 
 /// How often a sync looks whether the disk has become faster.
 const SYNC_STEP: Duration = Duration::from_millis(200);
@@ -181,8 +181,8 @@ impl Disk {
         self.lock().writes.clone()
     }
 
-    pub(super) fn state_machine(&self) -> StateMachine {
-        StateMachine::simulated(SimulatedSnapshot(self.clone()))
+    pub(super) fn state_machine(&self, machine_type: MachineType) -> StateMachine {
+        StateMachine::simulated(SimulatedSnapshot(self.clone()), machine_type)
     }
 
     /// Loses everything that was not synced. The node must not run.
@@ -249,7 +249,7 @@ impl SimulatedSnapshot {
         self.0.sync_since(Instant::now()).await;
         let mut disk = self.0.lock();
         let last = |bytes: &Bytes| {
-            super::snapshot::decode(bytes.clone())
+            super::snapshot::decode(bytes.clone(), super::rules_only::RULES_ONLY)
                 .ok()
                 .and_then(|snapshot| snapshot.meta.last_log_id)
         };

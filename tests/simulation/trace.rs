@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use quorate::core::RegionName;
+use quorate::rules::RegionName;
 
 use super::clients::seen::{News, Seen};
 use super::clock::now;

@@ -7,8 +7,8 @@ use futures::StreamExt;
 use quorate::api::cluster::ClusterError;
 use quorate::api::grpc::history::Exports;
 use quorate::api::grpc::verdict::Verdicts;
-use quorate::core::{Epoch, Intervention, Response};
 use quorate::proto::v1::{WatchVerdictsRequest, verdict_service_server::VerdictService};
+use quorate::rules::{Epoch, Intervention, Response};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::core::{
-    Action, GroupKind, Impact, Intervention, NoticeChange, State, SwitchStatus, Topic,
-};
+use quorate::rules::{Action, GroupKind, Intervention, NoticeChange, SwitchStatus, Topic};
+use quorate::telling::{ClusterState, Impact, TopicMeaning};
 
 use super::stage::Stage;
 
@@ -42,7 +41,7 @@ fn a_withdrawn_switch_has_lost_nothing_and_sent_no_user_anywhere() {
     assert_eq!(failover.lost_writes, None);
 
     stage.sees_down(&["east"]);
-    assert!(!impact(&stage, 2).affects_users(stage.look(State::moment)));
+    assert!(!impact(&stage, 2).affects_users(stage.look(|state| state.moment())));
 }
 
 #[test]
@@ -74,7 +73,11 @@ fn summaries_say_that_traffic_waits_for_approval() {
         }
     };
     stage.fake.apply(Action::Notices(
-        stage.look(State::news).into_iter().map(begin).collect(),
+        stage
+            .look(ClusterState::news)
+            .into_iter()
+            .map(begin)
+            .collect(),
     ));
     stage.fake.pass(Duration::from_mins(2));
     stage.sees_down(&["west"]);

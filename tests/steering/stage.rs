@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::api::cluster::Cluster;
-use quorate::core::{
+use quorate::rules::{
     Action, ActionAnswer, Cause, GateSample, Intent, Intervention, NextMove, Response, RuleOutcome,
-    State, StepReport,
+    StepReport,
 };
+use quorate::telling::ClusterState;
 
 use crate::cli::World;
 use crate::cli::fake::{Fake, Pki};
@@ -51,7 +52,7 @@ fn passes(lag: Option<Duration>) -> ActionAnswer {
 }
 
 /// Each gate passes for each standby.
-pub fn gate_samples(state: &State) -> Vec<Action> {
+pub fn gate_samples(state: &ClusterState) -> Vec<Action> {
     let app = &state.services()["app"];
     let file = app.config();
     let checks = file.gates.iter().flat_map(|gate| {
@@ -74,9 +75,9 @@ pub fn gate_samples(state: &State) -> Vec<Action> {
 }
 
 /// The start and the end of the step that is due. A fence that succeeds proves that nothing is lost.
-pub fn next_run(state: &State, succeeds: bool) -> Option<[Action; 2]> {
+pub fn next_run(state: &ClusterState, succeeds: bool) -> Option<[Action; 2]> {
     let app = &state.services()["app"];
-    let NextMove::Run(step, call) = state.next_move(app)? else {
+    let NextMove::Run(step, call) = state.sequencer(app).next_move()? else {
         return None;
     };
     let answer = if succeeds {
@@ -104,7 +105,7 @@ pub fn next_run(state: &State, succeeds: bool) -> Option<[Action; 2]> {
     }))
 }
 
-pub fn intervention(state: &State, intervention: Intervention) -> Action {
+pub fn intervention(state: &ClusterState, intervention: Intervention) -> Action {
     Action::Intervene {
         service: "app".parse().unwrap(),
         epoch: state.services()["app"].newest_epoch(),
@@ -150,7 +151,7 @@ impl Stage {
         }
     }
 
-    pub fn look<T>(&self, look: impl Fn(&State) -> T) -> T {
+    pub fn look<T>(&self, look: impl Fn(&ClusterState) -> T) -> T {
         let mut seen = None;
         self.fake
             .with_state(&mut |state, _| seen = Some(look(state)));
@@ -164,7 +165,7 @@ impl Stage {
         for sample in self.look(gate_samples) {
             self.fake.apply(sample);
         }
-        for intent in self.look(State::due) {
+        for intent in self.look(|state| state.due()) {
             self.fake.apply(Action::Authorise(intent));
         }
     }

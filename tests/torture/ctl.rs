@@ -3,7 +3,7 @@
 use std::{ffi::OsString, path::PathBuf};
 
 use quorate::cli;
-use quorate::core::ClusterId;
+use quorate::rules::ClusterId;
 use quorate::tls::{Identity, Role, pki};
 use serde_json::Value;
 use tokio::runtime::Handle;

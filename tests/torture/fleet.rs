@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quorate::core::ClusterId;
+use quorate::rules::ClusterId;
 use quorate::tls::{Identity, pki};
 use tempfile::TempDir;
 

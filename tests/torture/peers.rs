@@ -6,9 +6,9 @@ use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use prost::Message;
-use quorate::core::{EndpointId, NodeId, Outcome, Report, Run};
 use quorate::demo::region::Region;
 use quorate::proto::raft as pb;
+use quorate::rules::{EndpointId, NodeId, Outcome, Report, Run};
 use quorate::tls::{ANY_NODE, PeerTls};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom};
@@ -408,8 +408,8 @@ impl Sender {
                 "x".repeat(self.random.random_range(0..2_000));
                 self.random.random_range(0..50)
             ],
-            recent: quorate::core::Recent::default(),
-            warnings: quorate::core::Warnings::default(),
+            recent: quorate::rules::Recent::default(),
+            warnings: quorate::rules::Warnings::default(),
         });
         let report = Report {
             runs: runs.collect(),

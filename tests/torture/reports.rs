@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, fs};
 
-use quorate::core::Action;
 use quorate::recording::{Decoder, Item, Record};
+use quorate::rules::Action;
 
 use crate::torture::clients::Client;
 use crate::torture::edn::{Edn, map, vector};

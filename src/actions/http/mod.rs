@@ -19,7 +19,7 @@ use super::reply::{Ending, Reply, parse_json};
 use quorate_base::http::{self, Answer};
 use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, Value};
-use quorate_core::RegionName;
+use quorate_rules::RegionName;
 
 /// The keys that only an HTTP action has.
 pub(super) const KEYS: [&str; 5] = ["check", "run", "done", "region", "ca"];

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::clip;
+use quorate_rules::clip;
 
 /// What each placeholder stands for.
 pub(super) type Values = BTreeMap<String, String>;

@@ -2,13 +2,16 @@
 
 pub mod steps;
 
-use quorate_core::{
-    Condition, Epoch, Explanation, Finding, Holder, LagBound, LogTime, NodeId, Opinion, Outcome,
-    Phase, Region, RegionEvidence, RegionName, Revocation, Rollout, RolloutStatus, RuleForecast,
-    RuleOutcome, RuleResult, RunEvidence, SelfCheckEvidence, ServiceName, ServiceState, State,
-    Switch, SwitchStatus, Verdict, Vote, millis as ms,
-};
 use quorate_proto::v1;
+use quorate_rules::{
+    Epoch, Holder, LagBound, LogTime, NodeId, Opinion, Outcome, Phase, Region, RegionEvidence,
+    RegionName, Revocation, Rollout, RolloutStatus, RuleOutcome, RuleResult, RunEvidence,
+    SelfCheckEvidence, ServiceName, ServiceState, Switch, SwitchStatus, Verdict, Vote,
+    millis as ms,
+};
+use quorate_telling::{
+    ClusterState, Condition, Explanation, Finding, RuleForecast, describe_switch,
+};
 
 fn opinion(opinion: Opinion) -> v1::Opinion {
     match opinion {
@@ -26,13 +29,17 @@ fn verdict(verdict: Verdict) -> v1::Verdict {
     }
 }
 
-fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1::RegionVerdict {
-    let tally = state.tally(service, &region.name);
+fn region_verdict(
+    state: &ClusterState,
+    service: &ServiceState,
+    region: &Region,
+) -> v1::RegionVerdict {
+    let tally = state.health(service).tally(&region.name);
     let since = service
         .verdicts()
         .get(&region.name)
         .map(|standing| standing.since);
-    let votes = state.site_votes(service, &region.name).into_iter();
+    let votes = state.health(service).site_votes(&region.name).into_iter();
     v1::RegionVerdict {
         region: region.name.to_string(),
         verdict: verdict(service.verdict(&region.name)).into(),
@@ -65,12 +72,14 @@ fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1:
             })
             .collect(),
         failing_dependencies: state
-            .failing_dependencies(service, &region.name)
+            .health(service)
+            .failing_dependencies(&region.name)
             .into_iter()
             .map(str::to_owned)
             .collect(),
         degraded: state
-            .degradation(service, region)
+            .health(service)
+            .degradation(region)
             .map(|why| why.to_string()),
         warnings: state
             .warnings(service, &region.name)
@@ -108,7 +117,7 @@ pub fn condition(findings: &[Finding]) -> Condition {
 }
 
 /// A service as the cluster sees it.
-pub fn service_verdict(state: &State, service: &ServiceState) -> v1::ServiceVerdict {
+pub fn service_verdict(state: &ClusterState, service: &ServiceState) -> v1::ServiceVerdict {
     let status = state.status(service);
     let found = state.findings_with(service, &status);
     let phase = match status.phase {
@@ -142,15 +151,15 @@ pub fn service_verdict(state: &State, service: &ServiceState) -> v1::ServiceVerd
         step_progress: steps::under_way(state, service),
         no_writes: status.no_writes.map(|why| why.to_string()),
         watchdog_warnings: state.watchdog_warnings(service),
-        overload: state.overload(service).map(|why| why.to_string()),
-        flapping_servers: texts(state.flapping_servers(service)),
+        overload: state.placer(service).overload().map(|why| why.to_string()),
+        flapping_servers: texts(state.placer(service).flapping_servers()),
         condition: condition(&found).word().to_owned(),
         findings: findings(found),
     }
 }
 
 /// A rollout, and what it waits for.
-pub fn rollout(state: &State, service: &ServiceState, rollout: &Rollout) -> v1::Rollout {
+pub fn rollout(state: &ClusterState, service: &ServiceState, rollout: &Rollout) -> v1::Rollout {
     let Rollout {
         plan,
         from,
@@ -159,7 +168,7 @@ pub fn rollout(state: &State, service: &ServiceState, rollout: &Rollout) -> v1::
         guards,
         ..
     } = rollout;
-    let waits = || match state.next_step(service) {
+    let waits = || match state.rollouts(service).next_step() {
         Ok(_) => String::new(),
         Err(wait) => wait.to_string(),
     };
@@ -189,7 +198,7 @@ pub fn rollout(state: &State, service: &ServiceState, rollout: &Rollout) -> v1::
             (
                 status,
                 ended
-                    .map(|switch| switch.describe(&service.config().name))
+                    .map(|switch| describe_switch(switch, &service.config().name))
                     .unwrap_or_default(),
             )
         }
@@ -259,7 +268,7 @@ pub fn explained(now: LogTime, explained: RuleForecast) -> v1::RuleResult {
 
 /// Why a switch is or is not due. The caller sets `step_plan`, `manual_switch` and `read`.
 pub fn explanation(
-    state: &State,
+    state: &ClusterState,
     service: &ServiceState,
     explanation: Explanation,
 ) -> v1::ExplainResponse {
@@ -268,7 +277,7 @@ pub fn explanation(
     v1::ExplainResponse {
         cause: intent.map(|it| it.cause.word().to_owned()),
         placement: intent
-            .and_then(|it| state.place(service, it).ok())
+            .and_then(|it| state.planner(service).place(it).ok())
             .map(|it| it.to_string()),
         verdict: Some(service_verdict(state, service)),
         candidate: intent.map(|intent| intent.cause.region().unwrap_or(&intent.to).to_string()),
@@ -353,7 +362,7 @@ pub fn switch(service: &ServiceName, switch: &Switch) -> v1::Switch {
         observed_log_ms: switch.observed.map(|stamp| stamp.at.0),
         term: switch.authorised.term,
         index: switch.authorised.index,
-        summary: switch.describe(service),
+        summary: describe_switch(switch, service),
         active_regions: texts(switch.placement().active()),
         dropped_addresses: texts(switch.dropped.values().flatten()),
         share_to: switch.share.as_ref().map(|share| share.region.to_string()),

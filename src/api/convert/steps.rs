@@ -1,26 +1,27 @@
 //! The steps of switches as messages.
 
 use crate::convert;
-use quorate_core::{
-    InOutage, NextMove, Preflight, Procedure, RegionName, RuleResult, Sentence, ServiceState,
-    State, StepHold, StepRun, StepStatus, StepWait, Switch, SwitchStatus, Work, millis,
-};
 use quorate_proto::v1;
+use quorate_rules::{
+    InOutage, NextMove, Preflight, Procedure, RegionName, RuleResult, Sentence, ServiceState,
+    StepHold, StepRun, StepStatus, StepWait, Switch, SwitchStatus, Work, millis,
+};
+use quorate_telling::ClusterState;
 
 /// The newest switch, if it has steps and is under way.
-pub fn under_way(state: &State, service: &ServiceState) -> Option<v1::StepProgress> {
+pub fn under_way(state: &ClusterState, service: &ServiceState) -> Option<v1::StepProgress> {
     progress(state, service, service.pending().or(service.open())?)
 }
 
 /// `None` if the switch has no steps.
 pub fn progress(
-    state: &State,
+    state: &ClusterState,
     service: &ServiceState,
     switch: &Switch,
 ) -> Option<v1::StepProgress> {
     let procedure = switch.procedure.as_deref()?;
     let next = if switch.epoch == service.newest_epoch() {
-        state.next_move(service)
+        state.sequencer(service).next_move()
     } else {
         None
     };
@@ -61,7 +62,7 @@ pub fn hold_word(hold: &StepHold) -> &'static str {
 
 /// What a person's switch to `to` would run.
 pub fn plan(
-    state: &State,
+    state: &ClusterState,
     service: &ServiceState,
     to: &RegionName,
     is_outage: bool,
@@ -82,7 +83,7 @@ pub fn plan(
     })
 }
 
-fn gates(state: &State, results: Vec<RuleResult>) -> Vec<v1::RuleResult> {
+fn gates(state: &ClusterState, results: Vec<RuleResult>) -> Vec<v1::RuleResult> {
     results
         .into_iter()
         .map(|result| convert::rule(state.log_time(), result))

@@ -1,6 +1,6 @@
 //! `AdminService`: proposes changes under the name in the caller's certificate.
 //!
-//! `core` decides what is allowed when it applies the proposal.
+//! `rules` decides what is allowed when it applies the proposal.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -19,18 +19,19 @@ use crate::convert;
 use crate::reads::encode_state;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::tls::Role;
-use quorate_core::{
-    Action, Actor, Cause, Epoch, Freeze, Holder, Intent, Intervention, LONGEST_TIME,
-    MembershipChange, Refusal, RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule,
-    Service, ServiceName, ServiceState, State, millis,
-};
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_service_server::AdminService;
 use quorate_proto::{Messages, Reply};
+use quorate_rules::{
+    Action, Actor, Cause, Epoch, Freeze, Holder, Intent, Intervention, LONGEST_TIME,
+    MembershipChange, Refusal, RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule,
+    Service, ServiceName, ServiceState, millis,
+};
 use quorate_service_file as service_file;
 use quorate_stored::upgrade::names::grpc as earlier;
 use quorate_stored::upgrade::names::rules;
+use quorate_telling::ClusterState;
 
 /// The longest reason that is kept, in bytes.
 const REASON_LIMIT: usize = 500;
@@ -82,9 +83,10 @@ impl Admin {
 
     /// Why automatic switches of the service are stopped; `None` also if nobody can tell now.
     async fn frozen(&self, service: &ServiceName) -> Option<String> {
-        let look = |state: &State| {
+        let look = |state: &ClusterState| {
             state
-                .why_frozen(state.services().get(service)?)
+                .checks(state.services().get(service)?)
+                .why_frozen()
                 .map(|why| why.to_string())
         };
         self.cluster
@@ -96,7 +98,7 @@ impl Admin {
 
     /// The automatic failback that will move the service; `None` also if nobody can tell now.
     async fn failback(&self, service: &ServiceName) -> Option<v1::Failback> {
-        let look = |state: &State| state.coming_failback(state.services().get(service)?);
+        let look = |state: &ClusterState| state.coming_failback(state.services().get(service)?);
         let (to, wait) = self
             .cluster
             .read(v1::Consistency::Stale, look)
@@ -193,7 +195,7 @@ impl AdminService for Admin {
         let by = caller(&request)?;
         let request = request.into_inner();
         let (service, warnings) = parse(&request.toml)?;
-        let look = |state: &State| {
+        let look = |state: &ClusterState| {
             let known = state
                 .services()
                 .get(&service.name)
@@ -264,7 +266,7 @@ impl AdminService for Admin {
         request: Request<v1::ListServicesRequest>,
     ) -> Reply<v1::ListServicesResponse> {
         let consistency = parse::consistency(request.into_inner().consistency);
-        let look = |state: &State| {
+        let look = |state: &ClusterState| {
             let applied = state.services().iter();
             applied
                 .map(|(name, service)| v1::AppliedService {
@@ -312,7 +314,7 @@ impl AdminService for Admin {
             overrides,
             is_outage: outage,
         };
-        let look = |state: &State| {
+        let look = |state: &ClusterState| {
             manual_switch::check_start(state, &service, &to, outage)?;
             let current = state.services().get(&service);
             Ok::<_, Status>(
@@ -385,7 +387,7 @@ impl AdminService for Admin {
         } = request.into_inner();
         let service: ServiceName = parse::name("service", &service)?;
         let reason = bounded(reason)?;
-        let look = |state: &State| {
+        let look = |state: &ClusterState| {
             let current = state.services().get(&service);
             let back = current
                 .and_then(|current| current.abort_target().ok().or(current.primary().cloned()));
@@ -510,7 +512,7 @@ impl AdminService for Admin {
         };
         let (mut state, _) = self
             .cluster
-            .read(v1::Consistency::Linearizable, |state: &State| {
+            .read(v1::Consistency::Linearizable, |state: &ClusterState| {
                 state.excerpt(&service)
             })
             .await?;
@@ -926,7 +928,7 @@ impl AdminService for Admin {
             .into());
         }
 
-        let look = |state: &State| -> Vec<Holder> {
+        let look = |state: &ClusterState| -> Vec<Holder> {
             let revocations = state.revocations_of(&holder);
             revocations.map(|it| it.holder.clone()).collect()
         };
@@ -950,7 +952,7 @@ impl AdminService for Admin {
         request: Request<v1::ListRevocationsRequest>,
     ) -> Reply<v1::ListRevocationsResponse> {
         let consistency = parse::consistency(request.into_inner().consistency);
-        let look = |state: &State| state.revocations().map(convert::revocation).collect();
+        let look = |state: &ClusterState| state.revocations().map(convert::revocation).collect();
         let (revocations, read) = self.cluster.read(consistency, look).await?;
         Ok(Response::new(v1::ListRevocationsResponse {
             revocations,

@@ -10,16 +10,17 @@ use super::admin::Admin;
 use super::parse;
 use crate::cluster::{Cluster, ClusterError};
 use crate::convert;
-use quorate_core::{
-    Action, Actor, AuditAction, AuditEntry, AuditOutcome, MembershipChange, Response as Applied,
-    ServiceName, State,
-};
 use quorate_proto::v1;
+use quorate_rules::{
+    Action, Actor, AuditAction, AuditEntry, AuditOutcome, MembershipChange, Response as Applied,
+    ServiceName,
+};
+use quorate_telling::ClusterState;
 
 /// How many entries a page has unless said otherwise.
 const PAGE: usize = 50;
 /// How many it has at most.
-const PAGE_LIMIT: usize = quorate_core::AUDIT_LIMIT;
+const PAGE_LIMIT: usize = quorate_rules::AUDIT_LIMIT;
 /// How long to try to log an outcome: the cluster may be electing a leader.
 const LOG_OUTCOME_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the first leader of a new cluster.
@@ -117,7 +118,7 @@ pub(super) async fn list(
     cluster: &dyn Cluster,
     request: v1::ListAuditLogRequest,
 ) -> Result<v1::ListAuditLogResponse, Status> {
-    let look = |state: &State| page(state, &request).map_err(Box::new);
+    let look = |state: &ClusterState| page(state, &request).map_err(Box::new);
     let (page, read) = cluster
         .read(parse::consistency(request.consistency), look)
         .await?;
@@ -129,7 +130,7 @@ pub(super) async fn list(
 
 /// The requested page. The caller sets `read`.
 pub(super) fn page(
-    state: &State,
+    state: &ClusterState,
     request: &v1::ListAuditLogRequest,
 ) -> Result<v1::ListAuditLogResponse, Status> {
     let v1::ListAuditLogRequest {

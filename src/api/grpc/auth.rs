@@ -19,7 +19,7 @@ use tracing::warn;
 use super::errors::status;
 use crate::cluster::Cluster;
 use quorate_base::tls::{Identity, Role, caller_identity, is_expired};
-use quorate_core::{Actor, ClusterId};
+use quorate_rules::{Actor, ClusterId};
 use quorate_stored::upgrade::names::grpc::current_path;
 
 /// Who may call a method.

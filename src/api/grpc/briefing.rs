@@ -5,11 +5,11 @@ use std::time::Duration;
 use tonic::Status;
 
 use super::errors::invalid_field;
-use quorate_core::{
+use quorate_proto::v1;
+use quorate_rules::{
     Briefing, Epoch, RosterRevision, TestCommit, Voucher, WatchdogId, WatchdogReport, WatchdogRole,
     clip, is_host_and_port,
 };
-use quorate_proto::v1;
 
 /// The longest text of a watchdog that the log keeps, in characters.
 const TEXT_LIMIT: usize = 300;

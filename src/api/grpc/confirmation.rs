@@ -15,10 +15,10 @@ use super::drill::inspect_all;
 use super::errors::{UNCONFIRMED, forbidden};
 use super::preview::Plan;
 use crate::cluster::Cluster;
-use quorate_core::{Hash, ProviderName, Record, Refusal, Service, Version};
 use quorate_inspect::InspectionRequest;
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
+use quorate_rules::{Hash, ProviderName, Record, Refusal, Service, Version};
 use quorate_service_file::validate::keys_of_version_1;
 use quorate_stored::upgrade::names::grpc::confirms_unread_records;
 

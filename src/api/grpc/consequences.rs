@@ -10,17 +10,18 @@ use super::{holds, parse};
 use crate::cluster::Cluster;
 use crate::convert::texts;
 use quorate_base::runtime::unix_time;
-use quorate_core::{
-    Action, Cause, ClusterVersion, ComingMove, Command, Intent, Position, Refusal, Response,
-    ServiceName, ServiceState, State, millis,
-};
 use quorate_proto::v1::{self, Consequences, Consistency};
+use quorate_rules::{
+    Action, Cause, ClusterVersion, Command, Intent, Position, Refusal, Response, ServiceName,
+    ServiceState, millis,
+};
+use quorate_telling::{ClusterState, ComingMove};
 
 /// So many services are rehearsed at once. More wait for their turn aside, which a freeze or a switch must not.
 const FEW_SERVICES: usize = 8;
 
 /// Applies an action to a copy of the state, as the next entry.
-pub(super) fn rehearse(copy: &mut State, action: Action) -> Result<Response, Refusal> {
+pub(super) fn rehearse(copy: &mut ClusterState, action: Action) -> Result<Response, Refusal> {
     let next = Position {
         index: copy.position().index + 1,
         ..copy.position()
@@ -62,7 +63,7 @@ pub(super) async fn foresee_with(
 ) -> Result<Option<Consequences>, Status> {
     // An excerpt has the cluster's holds, whether or not its service exists.
     let any_name = parse::name("service", "any")?;
-    let look = |state: &State| {
+    let look = |state: &ClusterState| {
         let names: Vec<_> = match only_service(action) {
             Some(name) => Vec::from_iter(state.services().get(name).map(|_| name.clone())),
             None => {
@@ -87,7 +88,7 @@ pub(super) async fn foresee_with(
 
     let is_short = names.len() <= FEW_SERVICES;
     let action = action.clone();
-    let look = move |state: &State| {
+    let look = move |state: &ClusterState| {
         for name in names {
             all.append(of_service(state, &name, &action).unwrap_or_default());
         }
@@ -126,7 +127,7 @@ fn only_service(action: &Action) -> Option<&ServiceName> {
 }
 
 /// Spares the copies of services that an action on the whole cluster cannot change.
-fn concerns(state: &State, action: &Action, service: &ServiceState) -> bool {
+fn concerns(state: &ClusterState, action: &Action, service: &ServiceState) -> bool {
     let config = service.config();
     match action {
         Action::Drain { region, .. } | Action::Undrain { region } => {
@@ -137,13 +138,13 @@ fn concerns(state: &State, action: &Action, service: &ServiceState) -> bool {
             .iter()
             .any(|region| region.has_address(*address)),
         Action::Freeze { service: None, .. } => service.pending().is_some(),
-        Action::Unfreeze { service: None } => state.why_frozen(service).is_some(),
+        Action::Unfreeze { service: None } => state.checks(service).why_frozen().is_some(),
         Action::RaiseVersion(next) => next.number > state.version().number,
         _ => true,
     }
 }
 
-fn of_cluster(mut copy: State, action: &Action) -> Consequences {
+fn of_cluster(mut copy: ClusterState, action: &Action) -> Consequences {
     let before = holds::of_cluster(&copy);
     // This copy refuses what names a service. That changes no hold of the cluster.
     let _ = rehearse(&mut copy, action.clone());
@@ -156,7 +157,7 @@ fn of_cluster(mut copy: State, action: &Action) -> Consequences {
 
 /// What the action would do to one service.
 pub(super) fn of_service(
-    state: &State,
+    state: &ClusterState,
     name: &ServiceName,
     action: &Action,
 ) -> Result<Consequences, Refusal> {
@@ -179,7 +180,7 @@ pub(super) fn of_service(
         .services()
         .get(name)
         .filter(|new| new.pending().is_some());
-    if let Some(withdrawal) = pending.and_then(|new| after.withdrawal(new)) {
+    if let Some(withdrawal) = pending.and_then(|new| after.planner(new).withdrawal()) {
         let _ = rehearse(&mut after, Action::Authorise(withdrawal));
     }
     // A move can end a hold too, as a drain ends a rollout.
@@ -220,7 +221,7 @@ pub(super) fn of_service(
     })
 }
 
-fn ended_holds(before: &State, old: &ServiceState, after: &State) -> Vec<v1::Hold> {
+fn ended_holds(before: &ClusterState, old: &ServiceState, after: &ClusterState) -> Vec<v1::Hold> {
     let held = holds::of_service(before, old);
     let Some(new) = after.services().get(&old.config().name) else {
         return held;
@@ -245,7 +246,7 @@ fn ended_holds(before: &State, old: &ServiceState, after: &State) -> Vec<v1::Hol
 }
 
 /// After observe mode or a restore, the leader reads the records again. They most likely answer what was seen last.
-fn suppose_adoption(after: &mut State, old: &ServiceState) {
+fn suppose_adoption(after: &mut ClusterState, old: &ServiceState) {
     let name = &old.config().name;
     let unadopted = after
         .services()

@@ -8,11 +8,9 @@ use super::admin::Admin;
 use super::consequences::{foresee, rehearse};
 use super::errors::refused;
 use crate::convert::{self, texts};
-use quorate_core::{
-    Action, Actor, Drain, DrainProgress, Placement, Refusal, RegionName, ServiceState, State,
-    millis,
-};
 use quorate_proto::v1::{self, Consistency, DrainStatus};
+use quorate_rules::{Action, Actor, Drain, Placement, Refusal, RegionName, ServiceState, millis};
+use quorate_telling::{ClusterState, DrainProgress};
 
 /// What is drained.
 #[derive(Clone, Copy)]
@@ -23,7 +21,7 @@ pub(super) enum Target<'a> {
 
 impl Target<'_> {
     /// The services whose files have it.
-    pub fn services(self, state: &State) -> impl Iterator<Item = &ServiceState> {
+    pub fn services(self, state: &ClusterState) -> impl Iterator<Item = &ServiceState> {
         state.services().values().filter(move |service| {
             service.config().regions.iter().any(|region| match self {
                 Self::Region(name) => region.name == *name,
@@ -33,7 +31,7 @@ impl Target<'_> {
     }
 
     /// Until the last answer with it expires, in ms.
-    fn cached_for(self, state: &State) -> Option<u64> {
+    fn cached_for(self, state: &ClusterState) -> Option<u64> {
         let mut longest = 0;
         for service in self.services(state) {
             for region in &service.config().regions {
@@ -58,11 +56,13 @@ pub(super) async fn begin(
     by: Actor,
     drain: Action,
     plan_only: bool,
-    plan: impl FnOnce(&State, &Action) -> Result<Vec<v1::DrainedService>, Refusal> + Send + 'static,
+    plan: impl FnOnce(&ClusterState, &Action) -> Result<Vec<v1::DrainedService>, Refusal>
+    + Send
+    + 'static,
 ) -> Result<(Vec<v1::DrainedService>, Option<v1::Consequences>), Status> {
     let consequences = foresee(admin.cluster.as_ref(), &drain).await?;
     let rehearsed = drain.clone();
-    let look = move |state: &State| plan(state, &rehearsed);
+    let look = move |state: &ClusterState| plan(state, &rehearsed);
     let (plan, _) = admin.cluster.read_all(Consistency::Stale, look).await?;
     if !plan_only {
         admin.propose(by, drain).await?;
@@ -72,7 +72,7 @@ pub(super) async fn begin(
 
 /// Applies the drain to an excerpt of each service, so that the plan follows the real rules.
 pub(super) fn plan(
-    state: &State,
+    state: &ClusterState,
     target: Target<'_>,
     drain: &Action,
 ) -> Result<Vec<v1::DrainedService>, Refusal> {
@@ -94,7 +94,7 @@ pub(super) fn plan(
     Ok(plan)
 }
 
-pub(super) fn describe(state: &State, target: Target<'_>, drain: &Drain) -> v1::Drain {
+pub(super) fn describe(state: &ClusterState, target: Target<'_>, drain: &Drain) -> v1::Drain {
     let files = || target.services(state).map(ServiceState::config);
     v1::Drain {
         by: drain.by.clone(),
@@ -119,7 +119,7 @@ pub(super) fn describe(state: &State, target: Target<'_>, drain: &Drain) -> v1::
 
 /// `None` if the service has no traffic there.
 fn progress(
-    state: &State,
+    state: &ClusterState,
     service: &ServiceState,
     target: Target<'_>,
 ) -> Option<v1::DrainedService> {

@@ -11,10 +11,11 @@ use super::errors::refused;
 use super::parse;
 use crate::cluster::{Cluster, ClusterError};
 use crate::convert::{self, rule_outcome};
-use quorate_core::{Intent, Refusal, RegionName, ServiceName, State, human_duration, millis as ms};
 use quorate_inspect::drill::{DrillFinding, Rehearsal, conclusion};
 use quorate_inspect::{INSPECTION_TIMEOUT, InspectionRequest, NodeAnswer};
 use quorate_proto::{Messages, v1};
+use quorate_rules::{Intent, Refusal, RegionName, ServiceName, human_duration, millis as ms};
+use quorate_telling::ClusterState;
 
 /// Messages that may wait for the client.
 const BUFFER: usize = 16;
@@ -101,7 +102,11 @@ pub async fn drill(
 }
 
 /// The failover to rehearse.
-fn intent(state: &State, service: &ServiceName, to: Option<&RegionName>) -> Result<Intent, Status> {
+fn intent(
+    state: &ClusterState,
+    service: &ServiceName,
+    to: Option<&RegionName>,
+) -> Result<Intent, Status> {
     let current = state
         .services()
         .get(service)

@@ -7,7 +7,7 @@ pub use quorate_proto::errors::{
 use tonic::{Code, Status};
 
 use crate::cluster::ClusterError;
-use quorate_core::{Refusal, UpkeepRefusal};
+use quorate_rules::{Refusal, UpkeepRefusal};
 
 impl From<ClusterError> for Status {
     fn from(error: ClusterError) -> Self {

@@ -17,10 +17,10 @@ use super::errors::status;
 use super::{incidents, parse};
 use crate::cluster::Cluster;
 use crate::reads::encode_state;
-use quorate_core::NodeId;
 use quorate_proto::v1;
 use quorate_proto::v1::history_service_server::HistoryService;
 use quorate_proto::{Messages, Reply};
+use quorate_rules::NodeId;
 use quorate_stored::recording::Recorder;
 use quorate_stored::recording::segments::{self, Segment};
 

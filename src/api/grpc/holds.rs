@@ -1,19 +1,20 @@
 //! The holds of a state, as lists that can be compared. A hold is what people have set up to keep traffic from moving freely.
 
-use quorate_core::{
-    Freeze, NextMove, RolloutStatus, ServiceState, State, StepHold, StepWait, Window, instant,
-};
 use quorate_proto::v1::Hold;
+use quorate_rules::{
+    Freeze, NextMove, RolloutStatus, ServiceState, StepHold, StepWait, Window, instant,
+};
+use quorate_telling::ClusterState;
 
 /// The cluster's freeze, and all drains.
-pub(super) fn of_cluster(state: &State) -> Vec<Hold> {
+pub(super) fn of_cluster(state: &ClusterState) -> Vec<Hold> {
     let mut holds = Vec::from_iter(cluster_freeze(state));
     holds.extend(drains(state, None));
     holds
 }
 
 /// Those that belong to the service alone.
-pub(super) fn of_service(state: &State, service: &ServiceState) -> Vec<Hold> {
+pub(super) fn of_service(state: &ClusterState, service: &ServiceState) -> Vec<Hold> {
     let mut holds = Vec::from_iter(service_freeze(service));
     let windows = service.config().policy.windows.iter();
     holds.extend(windows.map(|each| window(state, service, each)));
@@ -30,7 +31,7 @@ pub(super) fn of_service(state: &State, service: &ServiceState) -> Vec<Hold> {
         }
         holds.push(hold("rollout", Some(service), what));
     }
-    if let Some(StepHold::Approval { to, .. }) = state.step_hold(service) {
+    if let Some(StepHold::Approval { to, .. }) = state.sequencer(service).step_hold() {
         let epoch = service.newest_epoch();
         let detail = format!("the wait for approval of the switch to {to}, epoch {epoch}");
         holds.push(Hold {
@@ -46,7 +47,7 @@ pub(super) fn of_service(state: &State, service: &ServiceState) -> Vec<Hold> {
 }
 
 /// The drains that apply to one service, or all.
-pub(super) fn drains(state: &State, service: Option<&ServiceState>) -> Vec<Hold> {
+pub(super) fn drains(state: &ClusterState, service: Option<&ServiceState>) -> Vec<Hold> {
     let regions = state
         .drains()
         .iter()
@@ -76,12 +77,12 @@ pub(super) fn drains(state: &State, service: Option<&ServiceState>) -> Vec<Hold>
     holds
 }
 
-pub(super) fn cluster_freeze(state: &State) -> Option<Hold> {
+pub(super) fn cluster_freeze(state: &ClusterState) -> Option<Hold> {
     Some(freeze(None, state.freeze()?))
 }
 
 /// The service's own holds that stop its automatic switches now.
-pub(super) fn in_force(state: &State, service: &ServiceState) -> Vec<Hold> {
+pub(super) fn in_force(state: &ClusterState, service: &ServiceState) -> Vec<Hold> {
     let windows = service.config().policy.windows.iter();
     let open = windows.filter(|each| each.open_at(state.wall()).is_some());
     service_freeze(service)
@@ -91,9 +92,9 @@ pub(super) fn in_force(state: &State, service: &ServiceState) -> Vec<Hold> {
 }
 
 /// The rule that keeps a switch with steps from its fence.
-pub(super) fn blocking_rule(state: &State, service: &ServiceState) -> Option<Hold> {
+pub(super) fn blocking_rule(state: &ClusterState, service: &ServiceState) -> Option<Hold> {
     let (NextMove::Hold(StepHold::Rule { result, .. }) | NextMove::Wait(StepWait::Rule(result))) =
-        state.next_move(service)?
+        state.sequencer(service).next_move()?
     else {
         return None;
     };
@@ -134,7 +135,7 @@ fn freeze(service: Option<&ServiceState>, Freeze { by, reason, until }: &Freeze)
     )
 }
 
-fn window(state: &State, service: &ServiceState, window: &Window) -> Hold {
+fn window(state: &ClusterState, service: &ServiceState, window: &Window) -> Hold {
     let now = window
         .open_at(state.wall())
         .map_or("", |_| ", which is open now");

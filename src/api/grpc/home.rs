@@ -9,11 +9,11 @@ use super::admin::{Admin, bounded};
 use super::errors::refused;
 use super::{consequences, manual_switch, parse};
 use crate::cluster::ClusterError;
-use quorate_core::{
-    Action, Actor, Cause, Homecoming, Intent, Placement, Refusal, ServiceName, ServiceState, State,
-    join,
-};
 use quorate_proto::v1::{self, Consequences, Consistency, HomeStatus};
+use quorate_rules::{
+    Action, Actor, Cause, Intent, Placement, Refusal, ServiceName, ServiceState, join,
+};
+use quorate_telling::{ClusterState, Homecoming};
 
 /// How many switches wait for the log at a time.
 const PROPOSALS: usize = 64;
@@ -74,7 +74,10 @@ pub(super) async fn switch(
 }
 
 /// A mistyped name stops the call before any service moves.
-fn select(state: &State, chosen: BTreeSet<ServiceName>) -> Result<BTreeSet<ServiceName>, Refusal> {
+fn select(
+    state: &ClusterState,
+    chosen: BTreeSet<ServiceName>,
+) -> Result<BTreeSet<ServiceName>, Refusal> {
     if let Some(unknown) = chosen
         .iter()
         .find(|name| !state.services().contains_key(*name))
@@ -121,7 +124,7 @@ async fn bring_home(
 }
 
 impl Plan {
-    fn new(state: &State, name: &ServiceName, cause: &Cause) -> Self {
+    fn new(state: &ClusterState, name: &ServiceName, cause: &Cause) -> Self {
         let mut plan = Self::default();
         plan.answer.service = name.to_string();
         let Some(service) = state.services().get(name) else {
@@ -130,16 +133,19 @@ impl Plan {
         plan.answer.home = service.home().map(ToString::to_string).unwrap_or_default();
         match state.homecoming(service) {
             // Steps may be left after the nameservers answer home.
-            Homecoming::AtHome if state.next_move(service).is_none() => {
+            Homecoming::AtHome if state.sequencer(service).next_move().is_none() => {
                 plan.with_status(HomeStatus::Home)
             }
             Homecoming::Held(why) => plan.held(why),
             Homecoming::Ready(to) => plan.ready(state, service, &to, cause),
             Homecoming::AtHome | Homecoming::Moving => {
-                if let Some(hold) = state.step_hold(service) {
+                if let Some(hold) = state.sequencer(service).step_hold() {
                     return plan.held(hold.to_string());
                 }
-                plan.answer.detail = state.stalled(service).map(|why| why.to_string());
+                plan.answer.detail = state
+                    .sequencer(service)
+                    .stalled()
+                    .map(|why| why.to_string());
                 plan.with_status(HomeStatus::Moving)
             }
         }
@@ -147,7 +153,7 @@ impl Plan {
 
     fn ready(
         mut self,
-        state: &State,
+        state: &ClusterState,
         service: &ServiceState,
         to: &Placement,
         cause: &Cause,

@@ -6,11 +6,9 @@ use super::drains::Target;
 use super::errors::status;
 use super::{audit, parse};
 use crate::convert::{self, steps};
-use quorate_core::{
-    AuditAction, AuditEntry, Impact, Incident, Moment, Move, ServiceName, State, SwitchStatus,
-    Wave, millis,
-};
 use quorate_proto::v1;
+use quorate_rules::{AuditAction, AuditEntry, Moment, ServiceName, SwitchStatus, millis};
+use quorate_telling::{ClusterState, Impact, Incident, Move, Wave};
 
 /// How many incidents a list has unless the client says so.
 const PAGE: usize = 50;
@@ -19,7 +17,7 @@ const LEAD_UP_MS: u64 = 15 * 60 * 1_000;
 
 /// The newest first. The caller sets `read`.
 pub(super) fn list(
-    state: &State,
+    state: &ClusterState,
     request: &v1::ListIncidentsRequest,
 ) -> Result<v1::ListIncidentsResponse, Status> {
     let service = parse::optional_name("service", &request.service)?;
@@ -43,7 +41,7 @@ pub(super) fn list(
 
 /// The caller sets `read`.
 pub(super) fn get(
-    state: &State,
+    state: &ClusterState,
     request: &v1::GetIncidentRequest,
 ) -> Result<v1::GetIncidentResponse, Status> {
     let id = request.id;
@@ -94,7 +92,7 @@ pub(super) fn get(
 }
 
 /// Whether an action was on the cluster, on a service of the incident, or on a region or server of such a service.
-fn concerns(state: &State, incident: &Incident, action: &AuditAction) -> bool {
+fn concerns(state: &ClusterState, incident: &Incident, action: &AuditAction) -> bool {
     let is_hit = |name: &ServiceName| incident.services.contains_key(name);
     let target = match action {
         AuditAction::Drain { region, .. } | AuditAction::Undrain { region }

@@ -13,9 +13,9 @@ use super::{briefing, parse};
 use crate::activity::{LeaseReading, Refusal, confirm_lease, refuse_if_retired};
 use crate::cluster::{Cluster, ClusterError};
 use quorate_base::tls::{Identity, Role, caller_expiry};
-use quorate_core::{LeaseKind, WatchdogCertificate, WatchdogId, WatchdogReport, millis};
 use quorate_proto::v1::lease_service_server::LeaseService;
 use quorate_proto::{Reply, v1};
+use quorate_rules::{LeaseKind, WatchdogCertificate, WatchdogId, WatchdogReport, millis};
 
 /// The path of the call that stays open.
 pub(super) const WAIT_PATH: &str = "/quorate.v1.LeaseService/WaitForLeaseChange";

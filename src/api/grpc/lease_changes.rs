@@ -1,8 +1,8 @@
 //! What the removal of a service, or a new file, does to those that hold its leases.
 
 use super::preview::change;
-use quorate_core::{LogTime, RegionName, Service, ServiceState, StepPhase};
 use quorate_proto::v1::ServiceChange;
+use quorate_rules::{LogTime, RegionName, Service, ServiceState, StepPhase};
 
 const SUBJECT: &str = "lease";
 

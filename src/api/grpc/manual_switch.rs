@@ -5,18 +5,19 @@ use tonic::{Code, Status};
 use super::errors::status;
 use super::watchdogs::require_version;
 use crate::convert::explained;
-use quorate_core::{RegionName, ServiceName, ServiceState, State, Verdict, WriterObstacle};
 use quorate_proto::v1;
+use quorate_rules::{RegionName, ServiceName, ServiceState, Verdict, WriterObstacle};
+use quorate_telling::ClusterState;
 
 /// What `StartSwitch` would answer.
 pub(super) fn preview(
-    state: &State,
+    state: &ClusterState,
     service: &ServiceState,
     to: &RegionName,
     is_outage: bool,
 ) -> Option<v1::ManualSwitch> {
     let explanation = state.explain_manual(service, to, is_outage)?;
-    let placement = state.place(service, explanation.intent.as_ref()?);
+    let placement = state.planner(service).place(explanation.intent.as_ref()?);
     let rules = explanation.rules.into_iter();
     let mut answer = v1::ManualSwitch {
         conclusion: explanation.conclusion,
@@ -42,7 +43,7 @@ pub(super) fn preview(
 
 /// Refuses a person's switch that the watchdogs would hold. At cluster version 0 nothing would hold it.
 pub(super) fn check_start(
-    state: &State,
+    state: &ClusterState,
     name: &ServiceName,
     to: &RegionName,
     is_outage: bool,

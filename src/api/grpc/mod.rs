@@ -65,13 +65,13 @@ use crate::cluster::Cluster;
 use crate::connections::{Limits, VerifiedConnection, verified};
 use quorate_base::runtime::{Listener, run_on};
 use quorate_base::tls::PeerTls;
-use quorate_core::ClusterId;
 use quorate_proto::v1::FILE_DESCRIPTOR_SET;
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::history_service_server::HistoryServiceServer;
 use quorate_proto::v1::lease_service_server::LeaseServiceServer;
 use quorate_proto::v1::verdict_service_server::VerdictServiceServer;
 use quorate_proto::v1::watchdog_service_server::WatchdogServiceServer;
+use quorate_rules::ClusterId;
 
 /// The names under which `grpc.health.v1` answers; the empty one is the node as a whole.
 pub const HEALTH_NAMES: [&str; 3] = ["", "quorate.v1.VerdictService", "quorate.v1.AdminService"];

@@ -4,8 +4,8 @@ use tonic::Status;
 
 use super::errors::invalid_field;
 use quorate_base::tls::is_person;
-use quorate_core::{Holder, NodeId, Site, is_host_and_port};
 use quorate_proto::v1;
+use quorate_rules::{Holder, NodeId, Site, is_host_and_port};
 
 /// How old an answer may be. An unknown value means the stricter one.
 pub fn consistency(value: i32) -> v1::Consistency {

@@ -19,14 +19,15 @@ use super::providers::{all, inspections};
 use super::{consequences, lease_changes, without_records};
 use crate::cluster::Cluster;
 use crate::convert::text;
-use quorate_core::{
-    Action, AnswerChange, Effect, Hash, Placement, Probe, Record, Refusal, Region, RegionName,
-    RrSet, Service, ServiceName, ServiceState, Site, SlowHeartbeat, State, failback_wait, hash,
-    human_duration,
-};
 use quorate_inspect::{InspectionRequest, NewRecord, NodeAnswer};
 use quorate_leader::adopt::describe_answers;
 use quorate_proto::v1::{self, ServiceChange};
+use quorate_rules::{
+    Action, AnswerChange, Effect, Hash, Placement, Probe, Record, Refusal, Region, RegionName,
+    RrSet, Service, ServiceName, ServiceState, Site, SlowHeartbeat, failback_wait, hash,
+    human_duration,
+};
+use quorate_telling::ClusterState;
 
 /// How long the lookup of a probe's host may take.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,7 +43,7 @@ pub async fn preview(
     cluster.redirect_to_leader()?;
     let (service, warnings) = parse(&toml)?;
     let call_limits = cluster.call_limit_warnings(&service);
-    let make_plan = |state: &State| Plan::new(state, service, toml);
+    let make_plan = |state: &ClusterState| Plan::new(state, service, toml);
     let (plan, _) = cluster
         .read(v1::Consistency::Linearizable, make_plan)
         .await?;
@@ -117,7 +118,7 @@ pub async fn preview_removal(
     cluster: Arc<dyn Cluster>,
     name: ServiceName,
 ) -> Result<v1::PreviewServiceResponse, Status> {
-    let find = |state: &State| {
+    let find = |state: &ClusterState| {
         state.services().get(&name).map(|service| {
             (
                 service.config().clone(),
@@ -221,7 +222,7 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Applies the file to an excerpt of the state.
-    pub fn new(state: &State, service: Service, source: String) -> Result<Self, Refusal> {
+    pub fn new(state: &ClusterState, service: Service, source: String) -> Result<Self, Refusal> {
         let effect = state.effect(&service);
         let before = state.services().get(&service.name);
         let has_probe = |region: &RegionName, probe: &Probe| {
@@ -294,7 +295,7 @@ impl Plan {
             slow_heartbeat,
             lease_changes,
             consequences,
-            adopts_parts: state.places_targets(),
+            adopts_parts: state.version().number.places_targets(),
         })
     }
 

@@ -14,11 +14,11 @@ use super::errors::invalid_field;
 use super::parse;
 use super::providers::grant;
 use crate::cluster::Cluster;
-use quorate_core::{Actor, DomainName, Record, RecordType, RuleOutcome, human_duration, millis};
 use quorate_inspect::drill::DrillFinding;
 use quorate_leader::{ProviderTest, ProviderTestReport};
 use quorate_proto::v1::test_provider_response::Message;
 use quorate_proto::{Messages, SCRATCH_LABEL, v1};
+use quorate_rules::{Actor, DomainName, Record, RecordType, RuleOutcome, human_duration, millis};
 
 /// The least TTL that all providers publish.
 const SCRATCH_TTL: u32 = 60;

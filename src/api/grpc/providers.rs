@@ -12,13 +12,13 @@ use super::drill::{describe_answer, finding, inspect_all};
 use super::errors::invalid_field;
 use super::parse;
 use crate::cluster::Cluster;
-use quorate_core::{ProviderName, Record, millis as ms};
 use quorate_inspect::drill::DrillFinding;
 use quorate_inspect::{
     InspectionRequest, NodeAnswer, NodeFindings, ProviderFindings, RecordFindings,
 };
 use quorate_proto::{Messages, v1};
 use quorate_providers::Finding;
+use quorate_rules::{ProviderName, Record, millis as ms};
 
 /// The name of the regions' tables among the providers: their section in a node's configuration.
 const TABLES: &str = "[dynamodb]";

@@ -7,8 +7,9 @@ use tonic::Status;
 use super::admin::{Admin, duration, required};
 use super::drains::{self, Target};
 use super::parse;
-use quorate_core::{Action, Actor, Failback, RegionName, Response, State, Verdict};
 use quorate_proto::v1::{self, Consistency};
+use quorate_rules::{Action, Actor, Failback, RegionName, Response, Verdict};
+use quorate_telling::ClusterState;
 
 pub(super) async fn drain(
     admin: &Admin,
@@ -23,8 +24,9 @@ pub(super) async fn drain(
         reason: required(request.reason)?,
         lasts: duration(request.for_ms)?,
     };
-    let plan =
-        move |state: &State, drain: &Action| drains::plan(state, Target::Region(&region), drain);
+    let plan = move |state: &ClusterState, drain: &Action| {
+        drains::plan(state, Target::Region(&region), drain)
+    };
     let (plan, consequences) = drains::begin(admin, by, action, request.plan_only, plan).await?;
     Ok(v1::DrainRegionResponse { plan, consequences })
 }
@@ -38,7 +40,7 @@ pub(super) async fn undrain(
     let undrain = Action::Undrain {
         region: region.clone(),
     };
-    let look = move |state: &State| {
+    let look = move |state: &ClusterState| {
         let mut answer = v1::UndrainRegionResponse::default();
         for service in Target::Region(&region)
             .services(state)
@@ -66,7 +68,7 @@ pub(super) async fn undrain(
     Ok(answer)
 }
 
-pub(super) fn list(state: &State) -> Vec<v1::RegionStatus> {
+pub(super) fn list(state: &ClusterState) -> Vec<v1::RegionStatus> {
     let mut regions: BTreeMap<&RegionName, v1::RegionStatus> = BTreeMap::new();
     for service in state.services().values() {
         for name in service.config().regions.iter().map(|region| &region.name) {

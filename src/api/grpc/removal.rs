@@ -12,8 +12,9 @@ use tonic::Status;
 use super::errors::{UNCONFIRMED, forbidden, refused};
 use super::preview::preview_removal;
 use crate::cluster::Cluster;
-use quorate_core::{Actor, Refusal, ServiceName, ServiceState, State};
 use quorate_proto::v1;
+use quorate_rules::{Actor, Refusal, ServiceName, ServiceState};
+use quorate_telling::ClusterState;
 
 /// How long a person may think between the preview and the removal.
 const PREVIEW_LIFETIME: Duration = Duration::from_mins(15);
@@ -75,7 +76,7 @@ async fn current_preview(
     service: &ServiceName,
 ) -> Result<Preview, Status> {
     cluster.redirect_to_leader()?;
-    let look = |state: &State| state.services().get(service).map(ServiceState::revision);
+    let look = |state: &ClusterState| state.services().get(service).map(ServiceState::revision);
     let (revision, _) = cluster.read(v1::Consistency::Linearizable, look).await?;
     let revision = revision.ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
     Ok(Preview {

@@ -1,11 +1,12 @@
 //! `ListReplication`: how far the tables of inactive regions lag behind.
 
 use crate::convert;
-use quorate_core::{Region, ServiceState, State, millis};
 use quorate_proto::v1;
+use quorate_rules::{Region, ServiceState, millis};
+use quorate_telling::ClusterState;
 
 /// The inactive regions of a service that have a table.
-pub fn inactive_tables(state: &State, service: &ServiceState) -> Vec<v1::Replication> {
+pub fn inactive_tables(state: &ClusterState, service: &ServiceState) -> Vec<v1::Replication> {
     let active = service.primary();
     let others = service
         .config()
@@ -17,16 +18,16 @@ pub fn inactive_tables(state: &State, service: &ServiceState) -> Vec<v1::Replica
         .collect()
 }
 
-fn one(state: &State, service: &ServiceState, region: &Region) -> Option<v1::Replication> {
+fn one(state: &ClusterState, service: &ServiceState, region: &Region) -> Option<v1::Replication> {
     let table = region.dynamodb.as_ref()?;
-    let behind = state.lag_bound(service, &region.name);
-    let mut gates = state.gates(service, region).into_iter();
+    let behind = state.gates(service).lag_bound(&region.name);
+    let mut gates = state.gates(service).of_table(region).into_iter();
     let mut gate = || {
         gates
             .next()
             .map(|reading| convert::rule(state.log_time(), reading))
     };
-    let read = state.current_sample(service, &region.name).ok();
+    let read = state.gates(service).current_sample(&region.name).ok();
     Some(v1::Replication {
         service: service.config().name.to_string(),
         region: region.name.to_string(),

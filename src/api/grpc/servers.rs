@@ -10,8 +10,9 @@ use super::drains::{self, Target};
 use super::parse;
 use super::watchdogs::require_version;
 use crate::convert::texts;
-use quorate_core::{Action, Actor, Region, Response, ServiceState, State, Verdict};
 use quorate_proto::v1::{self, Consistency};
+use quorate_rules::{Action, Actor, Region, Response, ServiceState, Verdict};
+use quorate_telling::ClusterState;
 
 pub(super) async fn drain(
     admin: &Admin,
@@ -26,14 +27,16 @@ pub(super) async fn drain(
         reason: required(request.reason)?,
         lasts: duration(request.for_ms)?,
     };
-    let look = move |state: &State| require_version(state).map(|()| warnings(state, address));
+    let look =
+        move |state: &ClusterState| require_version(state).map(|()| warnings(state, address));
     let warnings = admin
         .cluster
         .read_all(Consistency::Linearizable, look)
         .await?
         .0?;
-    let plan =
-        move |state: &State, drain: &Action| drains::plan(state, Target::Server(address), drain);
+    let plan = move |state: &ClusterState, drain: &Action| {
+        drains::plan(state, Target::Server(address), drain)
+    };
     let (plan, consequences) = drains::begin(admin, by, action, request.plan_only, plan).await?;
     Ok(v1::DrainServerResponse {
         plan,
@@ -43,7 +46,7 @@ pub(super) async fn drain(
 }
 
 /// The regions whose probes would all test drained servers.
-fn warnings(state: &State, address: IpAddr) -> Vec<String> {
+fn warnings(state: &ClusterState, address: IpAddr) -> Vec<String> {
     let mut warnings = vec![];
     for service in state.services().values() {
         let config = service.config();
@@ -81,7 +84,7 @@ pub(super) async fn undrain(
                 .active_regions()
                 .any(|region| service.dropped_in(region).contains(&address))
     };
-    let look = move |state: &State| {
+    let look = move |state: &ClusterState| {
         let services = state.services().values().filter(leaves_it_out);
         require_version(state).map(|()| texts(services.map(|service| &service.config().name)))
     };
@@ -98,7 +101,7 @@ pub(super) async fn undrain(
     })
 }
 
-pub(super) fn list(state: &State) -> Vec<v1::ServerStatus> {
+pub(super) fn list(state: &ClusterState) -> Vec<v1::ServerStatus> {
     let mut servers: BTreeMap<IpAddr, v1::ServerStatus> = BTreeMap::new();
     for service in state.services().values() {
         for region in &service.config().regions {

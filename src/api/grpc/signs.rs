@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::cluster::Cluster;
-use quorate_core::{
-    Action, LogTime, RegionName, ServiceName, State, WatchdogCertificate, WatchdogName,
-    WatchdogReport,
+use quorate_rules::{
+    Action, LogTime, RegionName, ServiceName, WatchdogCertificate, WatchdogName, WatchdogReport,
 };
+use quorate_telling::ClusterState;
 
 /// For how many watchdogs entries may be on their way. The others call again.
 const UNDER_WAY_LIMIT: usize = 4_096;
@@ -35,10 +35,10 @@ pub(super) struct Sign {
 
 impl Sign {
     /// `now` is the leader's time. That of the state stands still while a commit waits, and then no sign would become due.
-    fn due_entry(&self, state: &State, now: LogTime) -> Option<Action> {
+    fn due_entry(&self, state: &ClusterState, now: LogTime) -> Option<Action> {
         let service = state.services().get(&self.service)?;
         let is_urgent = state.awaits_first_sign(service, &self.region);
-        let takes_reports = self.name.is_some() && state.watches_writers();
+        let takes_reports = self.name.is_some() && state.version().number.watches_writers();
         if !takes_reports {
             let is_due =
                 self.is_in_force && (is_urgent || service.should_log_watchdog(&self.region, now));

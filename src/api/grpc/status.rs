@@ -11,9 +11,10 @@ use crate::reads::survey;
 use crate::standing::{STANDING_INTERVAL, Standing};
 use crate::summary::headline;
 use crate::view::NodeView;
-use quorate_core::{Finding, ServiceName};
 use quorate_proto::v1;
 use quorate_proto::v1::Consistency;
+use quorate_rules::ServiceName;
+use quorate_telling::Finding;
 
 /// A node that waits so long for its quorum knows by then that it has none.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);

@@ -20,11 +20,12 @@ use crate::cluster::Cluster;
 use crate::convert::{self, steps};
 use crate::reads::compute;
 use quorate_base::runtime::unix_time;
-use quorate_core::{Epoch, Refusal, RegionName, ServiceName, ServiceState, State, millis};
 use quorate_history::evidence::{self, ExportInfo};
 use quorate_proto::v1;
 use quorate_proto::v1::verdict_service_server::VerdictService;
 use quorate_proto::{Messages, Reply};
+use quorate_rules::{Epoch, Refusal, RegionName, ServiceName, ServiceState, millis};
+use quorate_telling::ClusterState;
 
 /// Clients that may watch one node at once.
 const MAX_WATCHERS: usize = 64;
@@ -65,10 +66,10 @@ impl Verdicts {
         &self,
         consistency: i32,
         name: &str,
-        look: impl FnOnce(&State, &ServiceState) -> Result<T, Box<Status>> + Send,
+        look: impl FnOnce(&ClusterState, &ServiceState) -> Result<T, Box<Status>> + Send,
     ) -> Result<(T, v1::ReadInfo), Status> {
         let name: ServiceName = parse::name("service", name)?;
-        let look = |state: &State| match state.services().get(&name) {
+        let look = |state: &ClusterState| match state.services().get(&name) {
             Some(service) => look(state, service),
             None => Err(Box::new(refused(Refusal::NoService(name.clone())))),
         };
@@ -84,7 +85,7 @@ impl Verdicts {
         &self,
         consistency: i32,
         name: &str,
-        look: impl FnOnce(&State, Vec<&ServiceState>) -> Vec<T> + Send + 'static,
+        look: impl FnOnce(&ClusterState, Vec<&ServiceState>) -> Vec<T> + Send + 'static,
     ) -> Result<(Vec<T>, v1::ReadInfo), Status> {
         if !name.is_empty() {
             return self
@@ -93,7 +94,7 @@ impl Verdicts {
                 })
                 .await;
         }
-        let look = |state: &State| look(state, state.services().values().collect());
+        let look = |state: &ClusterState| look(state, state.services().values().collect());
         Ok(self
             .cluster
             .read_all(parse::consistency(consistency), look)
@@ -121,8 +122,9 @@ impl VerdictService for Verdicts {
             service,
             consistency,
         } = request.into_inner();
-        let look =
-            |state: &State, service: &ServiceState| Ok(convert::service_verdict(state, service));
+        let look = |state: &ClusterState, service: &ServiceState| {
+            Ok(convert::service_verdict(state, service))
+        };
         let (verdict, read) = self.read_service(consistency, &service, look).await?;
         Ok(Response::new(v1::GetVerdictResponse {
             verdict: Some(verdict),
@@ -135,7 +137,7 @@ impl VerdictService for Verdicts {
         request: Request<v1::ListVerdictsRequest>,
     ) -> Reply<v1::ListVerdictsResponse> {
         let consistency = request.into_inner().consistency;
-        let look = |state: &State, services: Vec<&ServiceState>| {
+        let look = |state: &ClusterState, services: Vec<&ServiceState>| {
             services
                 .iter()
                 .map(|service| convert::service_verdict(state, service))
@@ -163,7 +165,7 @@ impl VerdictService for Verdicts {
             status(Code::ResourceExhausted, "TOO_MANY_WATCHERS", message, [])
         })?;
         for name in &services {
-            let exists = |_: &State, _: &ServiceState| Ok(());
+            let exists = |_: &ClusterState, _: &ServiceState| Ok(());
             self.read_service(v1::Consistency::Stale.into(), name.as_str(), exists)
                 .await?;
         }
@@ -196,7 +198,7 @@ impl VerdictService for Verdicts {
             outage,
         } = request.into_inner();
         let to: Option<RegionName> = parse::optional_name("to", &to)?;
-        let look = |state: &State, service: &ServiceState| {
+        let look = |state: &ClusterState, service: &ServiceState| {
             let name = &service.config().name;
             if let Some(region) = to
                 .as_ref()
@@ -237,7 +239,7 @@ impl VerdictService for Verdicts {
             service,
             consistency,
         } = request.into_inner();
-        let look = |state: &State, services: Vec<&ServiceState>| {
+        let look = |state: &ClusterState, services: Vec<&ServiceState>| {
             services
                 .iter()
                 .flat_map(|service| replication::inactive_tables(state, service))
@@ -264,7 +266,8 @@ impl VerdictService for Verdicts {
         } else {
             limit as usize
         };
-        let look = move |_: &State, services: Vec<&ServiceState>| newest_switches(&services, limit);
+        let look =
+            move |_: &ClusterState, services: Vec<&ServiceState>| newest_switches(&services, limit);
         let (switches, read) = self.list(consistency, &service, look).await?;
         Ok(Response::new(v1::ListSwitchesResponse {
             switches,
@@ -281,7 +284,7 @@ impl VerdictService for Verdicts {
             epoch,
             consistency,
         } = request.into_inner();
-        let look = |state: &State, service: &ServiceState| {
+        let look = |state: &ClusterState, service: &ServiceState| {
             let name = &service.config().name;
             let switch = convert::find_switch(service, Epoch(epoch)).ok_or_else(|| {
                 let which = if service.switches().next().is_none() {
@@ -344,7 +347,7 @@ impl VerdictService for Verdicts {
         let wanted: Option<ServiceName> = parse::optional_name("service", &service)?;
         let epoch = Some(Epoch(epoch)).filter(|epoch| *epoch != Epoch(0));
         if let Some(name) = &wanted {
-            let exists = |_: &State, service: &ServiceState| match epoch {
+            let exists = |_: &ClusterState, service: &ServiceState| match epoch {
                 Some(epoch) if !service.history().iter().any(|switch| switch.epoch == epoch) => {
                     let message = format!(
                         "service `{name}` has no finished switch of epoch {epoch}; the oldest are deleted"
@@ -359,7 +362,7 @@ impl VerdictService for Verdicts {
         let permit = self.exports.begin()?;
         let cluster = self.cluster.membership().cluster;
         // Hashing takes a while, so the state is copied and its lock released.
-        let copy = |state: &State| state.switches_of(wanted.as_ref());
+        let copy = |state: &ClusterState| state.switches_of(wanted.as_ref());
         let (state, read) = self
             .cluster
             .read(parse::consistency(consistency), copy)

@@ -7,16 +7,17 @@ use super::auth::caller;
 use super::errors::{refused, status};
 use super::{briefing, parse};
 use crate::convert;
-use quorate_core::{
-    Action, Actor, FencePause, LogTime, Refusal, Response as Applied, RosterMember, ServiceName,
-    ServiceState, State, Upkeep, WatchdogId, millis,
-};
 use quorate_proto::v1::watchdog_service_server::WatchdogService;
 use quorate_proto::{Reply, v1};
+use quorate_rules::{
+    Action, Actor, FencePause, LogTime, Refusal, Response as Applied, RosterMember, ServiceName,
+    ServiceState, Upkeep, WatchdogId, millis,
+};
+use quorate_telling::ClusterState;
 
 /// Keeps out of the log what a node of Quorate 0.2.0 could not read.
-pub(super) fn require_version(state: &State) -> Result<(), Status> {
-    if state.watches_writers() {
+pub(super) fn require_version(state: &ClusterState) -> Result<(), Status> {
+    if state.version().number.watches_writers() {
         return Ok(());
     }
     let why = "this needs cluster version 1: upgrade all nodes, then run `quoratectl cluster version --take`";
@@ -103,7 +104,7 @@ impl WatchdogService for Admin {
     }
 }
 
-fn list(state: &State, name: &ServiceName) -> Result<v1::ListWatchdogsResponse, Status> {
+fn list(state: &ClusterState, name: &ServiceName) -> Result<v1::ListWatchdogsResponse, Status> {
     let service = state
         .services()
         .get(name)

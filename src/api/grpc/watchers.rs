@@ -19,8 +19,9 @@ use crate::cluster::{Cluster, ClusterError};
 use crate::convert;
 use crate::reads::{compute, survey};
 use crate::standing::{STANDING_INTERVAL, Standing};
-use quorate_core::{Position, ServiceName, State};
 use quorate_proto::v1;
+use quorate_rules::{Position, ServiceName};
+use quorate_telling::ClusterState;
 
 /// A watcher that leaves a message unread for longer is disconnected.
 const MAX_WAIT: Duration = Duration::from_secs(5);
@@ -33,7 +34,7 @@ const COPIED_PER_MS: usize = 20;
 /// The watched verdicts at one moment.
 struct Round {
     began: Instant,
-    state: State,
+    state: ClusterState,
     read: v1::ReadInfo,
     standing: Standing,
     fingerprints: BTreeMap<ServiceName, u64>,

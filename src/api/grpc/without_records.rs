@@ -2,9 +2,9 @@
 //! move traffic as a write does.
 
 use super::preview::change;
-use quorate_core::{RuleOutcome, Service, ServiceName, ServiceState};
 use quorate_inspect::{NodeAnswer, public_port};
 use quorate_proto::v1::ServiceChange;
+use quorate_rules::{RuleOutcome, Service, ServiceName, ServiceState};
 
 /// What changes for the provider's health checks when `old` becomes `new`.
 pub(super) fn changes(

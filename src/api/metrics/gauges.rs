@@ -8,13 +8,13 @@ use crate::convert::steps;
 use crate::findings;
 use crate::standing::Standing;
 use crate::view::NodeView;
-use quorate_core::{
-    Condition, DrainProgress, FailoverStatus, Finding, FindingKind, Phase, Sabotage, ServiceState,
-    State, Verdict,
-};
 use quorate_proto::MAX_STATE_AGE;
 use quorate_proto::v1::{MemberHealth, MemberStatus, ReadInfo};
+use quorate_rules::{Phase, Sabotage, ServiceState, Verdict};
 use quorate_stored::upgrade::names::metrics::earlier_name;
+use quorate_telling::{
+    ClusterState, Condition, DrainProgress, FailoverStatus, Finding, FindingKind,
+};
 
 /// The lines of each gauge. The format wants them together.
 #[derive(Default)]
@@ -86,7 +86,12 @@ fn finding_gauges(out: &mut Gauges, findings: &[Finding]) {
 }
 
 /// Returns the findings of the services, if a quorum confirms them.
-fn gauges(out: &mut Gauges, state: &State, read: ReadInfo, has_quorum: bool) -> Vec<Finding> {
+fn gauges(
+    out: &mut Gauges,
+    state: &ClusterState,
+    read: ReadInfo,
+    has_quorum: bool,
+) -> Vec<Finding> {
     out.set("quorate_applied_index", &[], count(read.applied_index));
     out.set("quorate_term", &[], count(read.term));
     out.set(
@@ -114,9 +119,9 @@ fn gauges(out: &mut Gauges, state: &State, read: ReadInfo, has_quorum: bool) -> 
 }
 
 /// What holds the switches with steps, and how long the steps of the last one took.
-fn step_gauges(out: &mut Gauges, state: &State) {
+fn step_gauges(out: &mut Gauges, state: &ClusterState) {
     for (name, service) in state.services() {
-        if let Some(hold) = state.step_hold(service) {
+        if let Some(hold) = state.sequencer(service).step_hold() {
             let by = steps::hold_word(&hold);
             out.set(
                 "quorate_service_switch_held",
@@ -154,7 +159,7 @@ fn step_gauges(out: &mut Gauges, state: &State) {
 }
 
 /// Where traffic and jobs should be, and where not.
-fn placement_gauges(out: &mut Gauges, state: &State) {
+fn placement_gauges(out: &mut Gauges, state: &ClusterState) {
     for address in state.server_drains().keys() {
         let text = address.to_string();
         let labels = [("address", text.as_str())];
@@ -234,7 +239,7 @@ fn member_gauges(out: &mut Gauges, member: &MemberStatus) {
 /// Returns the findings that the flags come from.
 fn service_gauges(
     out: &mut Gauges,
-    state: &State,
+    state: &ClusterState,
     service: &ServiceState,
     has_leader: bool,
 ) -> Vec<Finding> {
@@ -252,9 +257,9 @@ fn service_gauges(
     let has = |kind| findings.iter().any(|finding| finding.kind == kind);
 
     // An alert must not end because an election has made the verdict unknown.
-    let is_blocked = has(FindingKind::Blocked) || status.failover == FailoverStatus::Unknown;
+    let is_blocked = has(FindingKind::BLOCKED) || status.failover == FailoverStatus::Unknown;
     for (metric, set) in [
-        ("quorate_service_switch_open", has(FindingKind::Switch)),
+        ("quorate_service_switch_open", has(FindingKind::SWITCH)),
         ("quorate_service_frozen", status.frozen.is_some()),
         ("quorate_service_blocked", has_leader && is_blocked),
         (
@@ -263,22 +268,25 @@ fn service_gauges(
         ),
         (
             "quorate_service_at_risk",
-            has_leader && has(FindingKind::AtRisk),
+            has_leader && has(FindingKind::AT_RISK),
         ),
-        ("quorate_service_in_window", state.is_in_window(service)),
-        ("quorate_service_drift", has(FindingKind::Drift)),
-        ("quorate_service_overload", has(FindingKind::Overload)),
-        ("quorate_service_stalled", has(FindingKind::Stuck)),
-        ("quorate_service_no_writes", has(FindingKind::NoWrites)),
+        (
+            "quorate_service_in_window",
+            state.checks(service).is_in_window(),
+        ),
+        ("quorate_service_drift", has(FindingKind::DRIFT)),
+        ("quorate_service_overload", has(FindingKind::OVERLOAD)),
+        ("quorate_service_stalled", has(FindingKind::STUCK)),
+        ("quorate_service_no_writes", has(FindingKind::NO_WRITES)),
         (
             "quorate_service_watchdog_warning",
             !state.watchdog_warnings(service).is_empty(),
         ),
         (
             "quorate_service_protected",
-            has_leader && !has(FindingKind::NotProtected),
+            has_leader && !has(FindingKind::NOT_PROTECTED),
         ),
-        ("quorate_service_flapping", has(FindingKind::Flapping)),
+        ("quorate_service_flapping", has(FindingKind::FLAPPING)),
     ] {
         out.set(metric, &[("service", name)], flag(set));
         if let Some(earlier) = earlier_name(metric) {
@@ -295,7 +303,7 @@ fn service_gauges(
 
 fn region_gauges(
     out: &mut Gauges,
-    state: &State,
+    state: &ClusterState,
     service: &ServiceState,
     findings: &[Finding],
     has_leader: bool,
@@ -312,7 +320,7 @@ fn region_gauges(
         out.set("quorate_region_verdict", &labels, verdict);
         let is_degraded = has_leader
             && findings.iter().any(|finding| {
-                finding.kind == FindingKind::Degraded && finding.subject == region.name.as_str()
+                finding.kind == FindingKind::DEGRADED && finding.subject == region.name.as_str()
             });
         out.set("quorate_region_degraded", &labels, flag(is_degraded));
         for kind in state.warnings(service, &region.name).into_keys() {
@@ -324,7 +332,7 @@ fn region_gauges(
             );
         }
         if region.dynamodb.is_some() && service.primary() != Some(&region.name) {
-            if has_leader && let Some(lag) = state.lag_bound(service, &region.name).bound {
+            if has_leader && let Some(lag) = state.gates(service).lag_bound(&region.name).bound {
                 out.set(
                     "quorate_replication_lag_seconds",
                     &labels,
@@ -339,7 +347,7 @@ fn region_gauges(
                 );
             }
         }
-        let tally = state.tally(service, &region.name);
+        let tally = state.health(service).tally(&region.name);
         let unknown = tally
             .sites
             .saturating_sub(tally.up)

@@ -20,7 +20,8 @@ use crate::http::Answers;
 use crate::long_text::LongText;
 use crate::stale_reads;
 use crate::view::NodeView;
-use quorate_core::{Cause, State};
+use quorate_rules::Cause;
+use quorate_telling::ClusterState;
 
 const SWITCHES: &str = "quorate_switches_total";
 const OUTAGES: &str = "quorate_outage_seconds";
@@ -92,7 +93,7 @@ impl Answers for NodeAnswers {
 }
 
 /// Has the counters of each service before they count. Prometheus sees no increase in a series that begins at 1.
-fn render_counters(counters: &Counters, state: &State) -> LongText {
+fn render_counters(counters: &Counters, state: &ClusterState) -> LongText {
     let mut switches = vec![];
     let mut outages = vec![];
     for (name, service) in state.services() {

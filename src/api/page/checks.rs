@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::Cluster;
-use quorate_core::{NodeId, RegionName, ServiceState, Site, State};
 use quorate_probe::RECENT_CHECKS;
 use quorate_proto::raft::{Check, EndpointChecks};
+use quorate_rules::{NodeId, RegionName, ServiceState, Site};
+use quorate_telling::ClusterState;
 
 /// The last checks of a service by region and site. There is one list for each probe. A check is the time that it took in ms, which
 /// is negative if it failed.
@@ -32,7 +33,7 @@ impl AllChecks {
 }
 
 pub(super) fn of_service<'s>(
-    state: &'s State,
+    state: &'s ClusterState,
     service: &'s ServiceState,
     checks: &AllChecks,
 ) -> Checks<'s> {

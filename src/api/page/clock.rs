@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use quorate_base::runtime::WallClock;
-use quorate_core::{Site, State, millis};
 use quorate_proto::v1::ReadInfo;
+use quorate_rules::{Site, millis};
+use quorate_telling::ClusterState;
 
 /// Sent every second, so that the browser knows the age of everything else.
 #[derive(Serialize)]
@@ -19,7 +20,7 @@ pub(super) struct Now {
     leader_age_ms: Option<u64>,
 }
 
-pub(super) fn now(state: &State, read: ReadInfo) -> Now {
+pub(super) fn now(state: &ClusterState, read: ReadInfo) -> Now {
     let reported = state.voters().iter().filter_map(|(node, site)| {
         let observations = state
             .observations()

@@ -7,8 +7,9 @@ use serde::Serialize;
 use super::commands::{self, Command};
 use crate::node_findings::NodeFindings;
 use crate::summary::wording::{Line, Problem};
-use quorate_core::{NodeId, ServiceName, Site, State};
 use quorate_proto::v1;
+use quorate_rules::{NodeId, ServiceName, Site};
+use quorate_telling::ClusterState;
 
 #[derive(Serialize)]
 pub(super) struct ClusterPart {
@@ -26,13 +27,13 @@ pub(super) struct ClusterPart {
 }
 
 impl ClusterPart {
-    pub fn new(state: &State, node_findings: &NodeFindings) -> Self {
+    pub fn new(state: &ClusterState, node_findings: &NodeFindings) -> Self {
         let NodeFindings {
             members,
             of_cluster,
             ..
         } = node_findings;
-        let checks = state.self_checks().into_values();
+        let checks = state.electorate().self_checks().into_values();
         let blind = checks.filter_map(|check| Some((check.site, check.blind?)));
         Self {
             name: members.cluster.clone(),

@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use quorate_core::{NextMove, ServiceState, State, StepHold, StepWait, Verdict};
+use quorate_rules::{NextMove, ServiceState, StepHold, StepWait, Verdict};
+use quorate_telling::ClusterState;
 
 #[derive(Serialize)]
 pub(super) struct Command {
@@ -27,10 +28,10 @@ fn command(purpose: &str, command: impl Into<String>) -> Command {
 }
 
 /// What lets the steps go on. Each command names its epoch, because it may be pasted much later.
-fn step_commands(state: &State, service: &ServiceState) -> Vec<Command> {
+fn step_commands(state: &ClusterState, service: &ServiceState) -> Vec<Command> {
     let name = &service.config().name;
     let options = format!("--expected-epoch {} --wait", service.newest_epoch());
-    match state.next_move(service) {
+    match state.sequencer(service).next_move() {
         Some(
             NextMove::Hold(StepHold::Approval { .. })
             | NextMove::Wait(StepWait::LongerOutage { .. }),
@@ -59,7 +60,7 @@ fn step_commands(state: &State, service: &ServiceState) -> Vec<Command> {
 }
 
 /// What an operator may want to type for this service now.
-pub(super) fn of_service(state: &State, service: &ServiceState) -> Vec<Command> {
+pub(super) fn of_service(state: &ClusterState, service: &ServiceState) -> Vec<Command> {
     let name = &service.config().name;
     let steps = step_commands(state, service).into_iter();
     let mut commands: Vec<_> = steps.map(|step| step.remedy_if(true)).collect();
@@ -114,7 +115,7 @@ pub(super) fn of_service(state: &State, service: &ServiceState) -> Vec<Command> 
     commands
 }
 
-pub(super) fn of_cluster(state: &State) -> Vec<Command> {
+pub(super) fn of_cluster(state: &ClusterState) -> Vec<Command> {
     let regions = state
         .drains()
         .keys()

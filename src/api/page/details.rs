@@ -11,8 +11,9 @@ use crate::convert::{self, steps};
 use crate::node_findings::NodeFindings;
 use crate::standing::Standing;
 use crate::summary::wording::{Line, Problem, Readiness, reason};
-use quorate_core::{RegionName, ServiceState, Severity, State};
 use quorate_proto::v1;
+use quorate_rules::{RegionName, ServiceState};
+use quorate_telling::{ClusterState, Severity};
 
 #[derive(Serialize)]
 pub(super) struct ServicePart {
@@ -48,7 +49,7 @@ struct Nameservers {
 }
 
 impl ServicePart {
-    pub fn new(state: &State, service: &ServiceState, node_findings: &NodeFindings) -> Self {
+    pub fn new(state: &ClusterState, service: &ServiceState, node_findings: &NodeFindings) -> Self {
         let findings = node_findings.of_service(state, service);
         let problems = findings.iter().filter(|finding| {
             finding.explained_by.is_none() && finding.severity() <= Severity::Warning
@@ -109,7 +110,7 @@ impl ServicePart {
 }
 
 /// It always has a verdict.
-fn explain(state: &State, service: &ServiceState) -> v1::ExplainResponse {
+fn explain(state: &ClusterState, service: &ServiceState) -> v1::ExplainResponse {
     let mut explanation = state
         .explain(&service.config().name, None)
         .map(|explanation| convert::explanation(state, service, explanation))

@@ -18,8 +18,8 @@ use crate::cluster::Cluster;
 use crate::node_findings::NodeFindings;
 use crate::reads::survey;
 use crate::view::NodeView;
-use quorate_core::printable;
 use quorate_leader::VerdictChange;
+use quorate_rules::printable;
 
 /// One stream of server-sent events. It begins with everything, and continues with what changed. A slow viewer misses updates in
 /// between, and then gets everything again.

@@ -11,8 +11,8 @@ use crate::node_findings::NodeFindings;
 use crate::summary::row::Row;
 use crate::summary::{Summary, read_rows};
 use crate::view::NodeView;
-use quorate_core::ServiceName;
 use quorate_leader::VerdictChange;
+use quorate_rules::ServiceName;
 
 /// How many rows a viewer gets at most, and how many bytes of them.
 const ROWS: usize = 50;

@@ -145,9 +145,10 @@ document.addEventListener('click', (event) => {
 function findingItems(findings, heading, above = []) {
   const shown = findings.filter((finding) => !finding.explained_by);
   const firstWith = (text) => [...above, ...shown].find((finding) => finding.command === text);
-  const withoutPointers = (text) => text.replace(/[:;,] see `([^`]+)`/g, (pointer, named) => (firstWith(named) ? '' : pointer));
   return shown.map((finding) => {
-    const { severity, text, cause, command: next } = finding;
+    const { severity, text, cause, command: next, pointers = [] } = finding;
+    const needless = pointers.filter((pointer) => firstWith(pointer.command));
+    const withoutPointers = (reason) => needless.reduce((rest, { phrase }) => rest.replaceAll(phrase, ''), reason);
     const [first, second] = present([!(cause && heading.includes(text)) && text, cause]).map(withoutPointers).map(prose);
     return element('li', { class: `finding is-${severity}` }, element('img', { src: icon(severity), alt: severity }),
       element('div', null, element('strong', null, first), small(second)), next && firstWith(next) === finding && command(next));

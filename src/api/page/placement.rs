@@ -2,8 +2,9 @@
 
 use serde::Serialize;
 
-use quorate_core::{ServiceState, State, Verdict};
 use quorate_proto::v1::Phase;
+use quorate_rules::{ServiceState, Verdict};
+use quorate_telling::ClusterState;
 
 /// How the active region does.
 #[derive(Serialize)]
@@ -81,7 +82,7 @@ pub(super) fn present(service: &ServiceState, phase: Phase) -> (Status, String) 
 
 /// What a failover would do, as the words after "if". `active` stands for the active region.
 pub(super) fn after_failover(
-    state: &State,
+    state: &ClusterState,
     service: &ServiceState,
     active: &str,
 ) -> Option<String> {

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::convert;
-use quorate_core::{AuditEntry, AuditOutcome, LogTime, ServiceName, Stamp, State};
 use quorate_leader::VerdictChange;
+use quorate_rules::{AuditEntry, AuditOutcome, LogTime, ServiceName, Stamp};
+use quorate_telling::{ClusterState, describe_switch};
 
 /// How many events the page shows at most.
 pub(super) const LONGEST: usize = 50;
@@ -33,7 +34,7 @@ pub(super) struct Time {
 
 /// Switches, verdicts and what people did, the newest first. `only` leaves out what concerns other services.
 pub(super) fn events(
-    state: &State,
+    state: &ClusterState,
     changes: &[VerdictChange],
     only: Option<&ServiceName>,
     limit: usize,
@@ -77,7 +78,7 @@ pub(super) fn events(
         events.push(Event {
             at: switch.authorised.into(),
             service: Some(name.clone()),
-            text: switch.describe(name) + remark,
+            text: describe_switch(switch, name) + remark,
             by: convert::text(switch.cause.by()),
             command: Some(format!("quoratectl switch show {name} {}", switch.epoch)),
         });

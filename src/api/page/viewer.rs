@@ -20,7 +20,7 @@ use super::{INTERVAL, clock, event_stream, json, timeline};
 use crate::cluster::Cluster;
 use crate::reads::{compute, survey};
 use crate::view::NodeView;
-use quorate_core::printable;
+use quorate_rules::printable;
 
 /// The pause between two requests for the checks of the other nodes.
 const CHECKS_INTERVAL: Duration = Duration::from_secs(2);

@@ -10,7 +10,8 @@ use serde::Serialize;
 
 use self::row::{Health, Role, Row, abridge};
 use crate::node_findings::NodeFindings;
-use quorate_core::{Condition, Finding, FindingKind, RegionName, Severity, State};
+use quorate_rules::RegionName;
+use quorate_telling::{ClusterState, Condition, Finding, FindingKind, Severity};
 
 /// How many conditions the sentence names.
 const NAMED_CONDITIONS: usize = 3;
@@ -67,9 +68,13 @@ impl<'r> Summary<'r> {
             .find(|finding| !finding.is_planned && finding.condition <= Condition::Warning);
         let sentence = match fault.map(|finding| finding.kind) {
             None => format!("{cause}{services}."),
-            Some(FindingKind::Retired) => "The cluster goes on without this node.".to_owned(),
-            Some(FindingKind::NoLeader) => format!("This node has no quorum: {services}."),
-            Some(FindingKind::Node | FindingKind::Certificate) => {
+            Some(kind) if kind == FindingKind::RETIRED => {
+                "The cluster goes on without this node.".to_owned()
+            }
+            Some(kind) if kind == FindingKind::NO_LEADER => {
+                format!("This node has no quorum: {services}.")
+            }
+            Some(kind) if [FindingKind::NODE, FindingKind::CERTIFICATE].contains(&kind) => {
                 format!("{cause}{services}; a node needs attention.")
             }
             Some(_) => format!("{cause}{services}; the cluster needs attention."),
@@ -91,14 +96,14 @@ impl<'r> Summary<'r> {
 }
 
 /// The level and the sentence at the top of the page and of `status`.
-pub(crate) fn headline(state: &State, node_findings: &NodeFindings) -> (Severity, String) {
+pub(crate) fn headline(state: &ClusterState, node_findings: &NodeFindings) -> (Severity, String) {
     let rows = read_rows(state, node_findings);
     let summary = Summary::new(&rows, &node_findings.of_cluster);
     (summary.level, summary.sentence)
 }
 
 /// The worst first.
-pub(crate) fn read_rows(state: &State, node_findings: &NodeFindings) -> Vec<Row> {
+pub(crate) fn read_rows(state: &ClusterState, node_findings: &NodeFindings) -> Vec<Row> {
     let services = state.services().values();
     let mut rows: Vec<_> = services
         .map(|service| Row::new(state, service, node_findings))

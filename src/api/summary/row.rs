@@ -7,10 +7,8 @@ use serde::Serialize;
 
 use super::wording::{Readiness, reason};
 use crate::node_findings::{NodeFindings, OwnProbes};
-use quorate_core::{
-    Availability, Condition, Finding, Region, RegionName, ServiceName, ServiceState, State, Switch,
-    Verdict, abbreviate,
-};
+use quorate_rules::{Region, RegionName, ServiceName, ServiceState, Switch, Verdict, abbreviate};
+use quorate_telling::{Availability, ClusterState, Condition, Finding};
 
 const DAY: Duration = Duration::from_hours(24);
 const DAYS: u32 = 7;
@@ -82,7 +80,7 @@ struct Week {
 }
 
 impl Row {
-    pub fn new(state: &State, service: &ServiceState, node_findings: &NodeFindings) -> Self {
+    pub fn new(state: &ClusterState, service: &ServiceState, node_findings: &NodeFindings) -> Self {
         let config = service.config();
         let findings = node_findings.of_service(state, service);
         let condition = findings
@@ -148,10 +146,15 @@ fn keywords(service: &ServiceState, condition: Condition) -> String {
 }
 
 impl Cell {
-    fn new(state: &State, service: &ServiceState, region: &Region, own: Option<OwnProbes>) -> Self {
+    fn new(
+        state: &ClusterState,
+        service: &ServiceState,
+        region: &Region,
+        own: Option<OwnProbes>,
+    ) -> Self {
         let name = &region.name;
         let health = match service.verdict(name) {
-            Verdict::Up if state.degradation(service, region).is_some() => Health::Degraded,
+            Verdict::Up if state.health(service).degradation(region).is_some() => Health::Degraded,
             Verdict::Up => Health::Up,
             // An election must not make an outage look as if it were over.
             _ if !service.is_live(name) => Health::Down,
@@ -179,7 +182,7 @@ impl Cell {
 }
 
 impl Week {
-    fn new(state: &State, service: &ServiceState) -> Self {
+    fn new(state: &ClusterState, service: &ServiceState) -> Self {
         let spans: Vec<_> = (0..=DAYS)
             .map(|days| state.availability(service, DAY * days))
             .collect();

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use quorate_core::{Condition, Finding, FindingKind, Severity};
+use quorate_telling::{Condition, Finding, FindingKind, Pointer, Severity};
 
 /// A finding in JSON.
 #[derive(Serialize)]
@@ -15,6 +15,8 @@ pub(crate) struct Line {
     cause: Option<String>,
     harm: Option<&'static str>,
     command: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pointers: Vec<Pointer>,
     /// The browser leaves the line out if this is set.
     explained_by: Option<&'static str>,
 }
@@ -30,6 +32,7 @@ impl From<&Finding> for Line {
             cause: finding.cause.clone(),
             harm: finding.harm(),
             command: finding.command.clone(),
+            pointers: finding.pointers.clone(),
             explained_by: finding.explained_by.map(FindingKind::word),
         }
     }
@@ -87,7 +90,7 @@ impl Readiness {
 /// The words of a finding for a place that names its condition already.
 pub(crate) fn reason(finding: &Finding) -> String {
     match &finding.cause {
-        Some(cause) if finding.condition.predicate(1).ends_with(&finding.text) => cause.clone(),
+        Some(cause) if finding.restates_condition => cause.clone(),
         _ => finding.to_string(),
     }
 }

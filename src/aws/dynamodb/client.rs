@@ -22,7 +22,7 @@ use super::{
     Description, Heartbeat, HeartbeatKey, KeySchema, KeyType, KeyValue, ReplicaLine, Tables,
 };
 use crate::{Access, AwsError, Clock};
-use quorate_core::{LogTime, Table};
+use quorate_rules::{LogTime, Table};
 
 /// How long calls for items may take.
 pub(super) const ITEM_TIMEOUT: Duration = Duration::from_secs(1);

@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 
-use quorate_core::ClusterId;
+use quorate_rules::ClusterId;
 
 /// The names and types of a table's keys.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -22,7 +22,7 @@ use self::writer::{HeartbeatState, write_heartbeats};
 use super::client::ITEM_TIMEOUT;
 use super::{Description, Heartbeat, HeartbeatKey, Tables, status::explain_status};
 use crate::AwsError;
-use quorate_core::{ArrivedHeartbeat, ClusterId, Lag, LogTime, Replica, SAMPLE_TTL, Table};
+use quorate_rules::{ArrivedHeartbeat, ClusterId, Lag, LogTime, Replica, SAMPLE_TTL, Table};
 
 /// How often a usable replica is asked for its status.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);

@@ -7,9 +7,9 @@
 //! ```
 //! Quorate measures the lag itself, because AWS's own metric goes missing in an outage, which does not mean "no lag".
 //! It asks the surviving region, never the one that is down. Each heartbeat has the leader's log time and term. The log
-//! dates it for later leaders (`core/health/heartbeat_trail.rs`), so the lag survives an election.
+//! dates it for later leaders (`rules/reports/heartbeat_trail.rs`), so the lag survives an election.
 //!
-//! The gates in `core::replication` decide whether a replica is good enough.
+//! The gates in `rules/checks/tables.rs` decide whether a replica is good enough.
 
 mod client;
 #[cfg(feature = "testing")]
@@ -25,7 +25,7 @@ use async_trait::async_trait;
 use crate::AwsError;
 pub use client::DynamoDb;
 pub use key::{HeartbeatKey, KeySchema, KeyType, KeyValue};
-use quorate_core::{LogTime, Table};
+use quorate_rules::{LogTime, Table};
 
 /// The parts of a `DescribeTable` answer that Quorate uses.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use hickory_proto::rr::{Name, TSigner};
 
 use crate::runtime::unix_time;
 use crate::secret::Secret;
-use quorate_core::{DomainName, clip};
+use quorate_rules::{DomainName, clip};
 
 /// How many seconds the two clocks may differ, as recommended by RFC 8945 §10.
 pub const FUDGE: u16 = 300;

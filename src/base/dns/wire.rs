@@ -13,7 +13,7 @@ use tokio::net::{TcpStream, UdpSocket, lookup_host};
 use tokio::time::{Instant, timeout_at};
 
 use super::stagger::first_success;
-use quorate_core::{DomainName, RecordType, RecordValue, clip, stored_as_text};
+use quorate_rules::{DomainName, RecordType, RecordValue, clip, stored_as_text};
 
 /// The most addresses of one server name that are tried.
 const ADDRESSES_LIMIT: usize = 8;

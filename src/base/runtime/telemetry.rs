@@ -13,7 +13,7 @@ use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::{field::RecordFields, fmt, prelude::*};
 
 use super::log_queue::LogQueue;
-use quorate_core::{printable_json, printable_lines};
+use quorate_rules::{printable_json, printable_lines};
 
 /// The environment variable with filter directives.
 pub const ENVIRONMENT: &str = "RUST_LOG";

@@ -5,7 +5,7 @@ use std::{fmt, ops::Range};
 use serde::{Serialize, Serializer};
 
 use crate::problem::Path;
-use quorate_core::{is_unprintable, printable};
+use quorate_rules::{is_unprintable, printable};
 
 /// Further problems are only counted.
 const MAX_LISTED: usize = 100;

@@ -41,7 +41,7 @@ pub fn round_trip(heartbeat: Option<Duration>, shortest_election: Option<Duratio
     // A leader sends a heartbeat in each round trip, and voters wait for it for 4.5 of them.
     let for_election = shortest_election.unwrap_or_default().saturating_mul(2) / 9;
     let longer = heartbeat.unwrap_or_default().max(for_election);
-    Duration::from_millis(quorate_core::millis(longer))
+    Duration::from_millis(quorate_rules::millis(longer))
 }
 
 /// The warning for [`HEARTBEAT`] or [`ELECTION`], on a node that uses this `round_trip`.

@@ -10,7 +10,7 @@ use toml_parser::Source;
 use toml_parser::lexer::{Token, TokenKind};
 use toml_parser::parser::{Event, EventKind, RecursionGuard, parse_document};
 
-use quorate_core::is_unprintable;
+use quorate_rules::is_unprintable;
 
 /// The largest text, in bytes.
 pub const MAX_BYTES: usize = 256 * 1024;

@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 use super::{Document, Value};
 use crate::headers::is_secret_header;
 use crate::problem::Path;
-use quorate_core::clip;
+use quorate_rules::clip;
 
 /// If none of these keys is written, the message is reported.
 #[derive(Debug)]

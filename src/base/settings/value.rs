@@ -6,7 +6,7 @@ use toml::{Spanned, de::DeValue};
 
 use super::{Document, Table};
 use crate::problem::Path;
-use quorate_core::clip;
+use quorate_rules::clip;
 
 /// One value, being read.
 #[derive(Debug, Clone)]

@@ -30,7 +30,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 pub use self::caller::{caller_expiry, caller_identity, is_expired};
-use quorate_core::{ClusterId, NameError, NodeId, clip};
+use quorate_rules::{ClusterId, NameError, NodeId, clip};
 
 /// The DNS name in every node's certificate.
 pub const ANY_NODE: &str = "node.quorate.internal";

@@ -20,7 +20,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 pub use self::renewal::{CaStep, Renewal, Renewed, renew, renew_ca};
 use crate::tls::{self, Identity};
-use quorate_core::ClusterId;
+use quorate_rules::ClusterId;
 
 /// How long a CA is valid, in days.
 pub const CA_DAYS: u32 = 3650;

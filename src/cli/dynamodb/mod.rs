@@ -14,7 +14,7 @@ use quorate_base::url;
 use quorate_client::connect;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_core::Table;
+use quorate_rules::Table;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -11,7 +11,7 @@ use quorate_aws::dynamodb::status::explain_status;
 use quorate_aws::dynamodb::{Description, DynamoDb, Tables};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, printable, table};
-use quorate_core::Table;
+use quorate_rules::Table;
 
 /// Which table.
 #[derive(Debug, Args)]

@@ -16,7 +16,7 @@ use quorate_aws::dynamodb::status::explain_status;
 use quorate_aws::dynamodb::{Description, DynamoDb, ReplicaLine, Tables};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Output, Screen, printable};
-use quorate_core::{Table, human_duration};
+use quorate_rules::{Table, human_duration};
 
 /// How often in a row AWS may fail to answer.
 const MAX_FAILURES: u32 = 30;

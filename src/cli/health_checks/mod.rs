@@ -18,7 +18,7 @@ use quorate_base::url::{self, Url};
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::files::read_text;
 use quorate_client::output::Screen;
-use quorate_core::{
+use quorate_rules::{
     Check, DomainName, RecordType, RecordValue, Region, RegionName, Service, ServiceName, Target,
     ValuesByType, WatchedDns,
 };

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 
 use super::{OwnCheck, RULES, RegionSetup, Rule, Setup};
 use quorate_client::failure::{Failure, usage};
-use quorate_core::{RecordType, RecordValue};
 use quorate_proto::health_check_path;
+use quorate_rules::{RecordType, RecordValue};
 
 /// The longest text in a record (RFC 1035 §3.3). `PowerDNS` 4 joins the texts with spaces, so none may end inside a URL.
 const TEXT_LIMIT: usize = 255;

@@ -14,8 +14,8 @@ use std::net::IpAddr;
 
 use super::{OwnCheck, RULES, RegionSetup, Rule, Setup};
 use quorate_client::failure::{Failure, usage};
-use quorate_core::{DomainName, RecordType, RecordValue, Target};
 use quorate_proto::health_check_path;
+use quorate_rules::{DomainName, RecordType, RecordValue, Target};
 
 /// Route 53 checks every 10 or 30 seconds.
 const INTERVAL_SECONDS: u32 = 10;

@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use super::{OwnCheck, Setup};
-use quorate_core::join;
+use quorate_rules::join;
 
 /// Only those that concern this set-up. The command connects to nothing, so the user must look.
 pub(super) fn warnings(setup: &Setup) -> Vec<String> {

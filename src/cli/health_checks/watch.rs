@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Setup;
-use quorate_core::{WatchedDns, join};
+use quorate_rules::{WatchedDns, join};
 
 /// The lines that the service file lacks. `None` if its table has these names and values.
 pub(super) fn missing_table(setup: &Setup, dns: Option<&WatchedDns>) -> Option<String> {

@@ -12,10 +12,10 @@ use quorate_client::connect::{Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::files;
 use quorate_client::output::{Screen, printable, table};
-use quorate_core::ServiceName;
 use quorate_history::evidence::{self, Fault, Summary};
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
+use quorate_rules::ServiceName;
 use quorate_stored::recording::{Decoder, Item};
 
 /// The largest file that is read, in bytes.

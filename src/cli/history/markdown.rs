@@ -1,6 +1,6 @@
 //! Markdown with the text of others in it.
 
-use quorate_core::printable;
+use quorate_rules::printable;
 
 pub(super) fn table<const N: usize>(
     header: [&str; N],

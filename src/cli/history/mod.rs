@@ -19,7 +19,7 @@ use quorate_base::runtime::unix_time;
 use quorate_client::connect;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_core::millis;
+use quorate_rules::millis;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -17,12 +17,12 @@ use quorate_client::connect;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::files::{cannot, read_text};
 use quorate_client::output::{Output, Screen, ms, printable, table};
-use quorate_core::{RegionName, ServiceName};
 use quorate_history::replay::{
     self, CandidateError, CandidatePolicies, Options, Outage, PolicyOutcome, ReplayError, Report,
     Source, SwitchLine,
 };
 use quorate_proto::errors::Violation;
+use quorate_rules::{RegionName, ServiceName};
 
 /// What to try, and on what.
 #[derive(Debug, Args)]

@@ -17,8 +17,8 @@ use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::consequences;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::{Output, Screen, printable};
-use quorate_core::{ProviderName, Record, Service};
 use quorate_proto::v1::{self, ApplyResult, PreviewServiceResponse, ServiceChange};
+use quorate_rules::{ProviderName, Record, Service};
 use quorate_service_file as service_file;
 use quorate_service_file::difference::{self, SettingChange};
 

@@ -8,7 +8,7 @@ use super::sources::{self, Earlier};
 use quorate_base::settings::diagnostic::Diagnostic;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Output, Screen};
-use quorate_core::printable_lines;
+use quorate_rules::printable_lines;
 use quorate_service_file as service_file;
 
 #[derive(Serialize)]

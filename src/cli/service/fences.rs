@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::{DomainName, ProviderName, Record, Service};
+use quorate_rules::{DomainName, ProviderName, Record, Service};
 
 /// For each fence, the places in the list of the services that have it.
 #[derive(Default)]

@@ -14,8 +14,8 @@ use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::lookup::LookupOptions;
 use quorate_client::output::{Output, Screen};
 use quorate_client::{files, terminal};
-use quorate_core::{DomainName, ProviderName, RecordType, RegionName, ServiceName, Target};
 use quorate_proto::errors::Violation;
+use quorate_rules::{DomainName, ProviderName, RecordType, RegionName, ServiceName, Target};
 use quorate_service_file::starter::{self, Starter, StarterProbe, StarterRegion, Values};
 
 /// Where applications say that they are healthy. Laravel has `/up`.

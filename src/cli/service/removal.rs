@@ -7,8 +7,8 @@ use quorate_client::connect::{Admin, Kind, Session};
 use quorate_client::consequences;
 use quorate_client::failure::Failure;
 use quorate_client::output::{Output, Screen, printable};
-use quorate_core::Record;
 use quorate_proto::v1::{self, ServiceChange};
+use quorate_rules::Record;
 
 #[derive(Serialize)]
 pub(super) struct Removal {

@@ -8,7 +8,7 @@ use super::fences::Fences;
 use quorate_base::settings::diagnostic::Problems;
 use quorate_client::failure::{Failure, usage};
 use quorate_client::files::{cannot, read_text};
-use quorate_core::{Service, ServiceName};
+use quorate_rules::{Service, ServiceName};
 use quorate_service_file as service_file;
 
 /// One file.

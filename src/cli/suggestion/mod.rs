@@ -9,7 +9,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command};
 
 use quorate_base::shell;
-use quorate_core::is_unprintable;
+use quorate_rules::is_unprintable;
 
 /// clap's complaint about these words, program name first, with a hint if there is one.
 pub fn complaint(mut error: clap::Error, words: &[OsString], program: Command) -> String {

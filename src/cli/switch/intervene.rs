@@ -82,7 +82,7 @@ impl Seen {
 
     /// What goes wrong if nobody has done the work of a step.
     fn risk_of_skipping(&self, name: &str) -> Option<String> {
-        if name == quorate_core::PREFLIGHT && !self.progress.is_fenced {
+        if name == quorate_rules::PREFLIGHT && !self.progress.is_fenced {
             return Some(
                 "if a step then fails, no region takes writes until you mend it or abort"
                     .to_owned(),

@@ -8,8 +8,8 @@ use super::{Started, list, show, steps, verdict};
 use quorate_client::connect::Session;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_core::human_duration;
 use quorate_proto::v1::{Step, StepProgress, StepStatus, SwitchStatus};
+use quorate_rules::human_duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{FORMAT, VERSION};
-use quorate_core::{
+use quorate_rules::{
     Epoch, Hash, NodeId, Sealed, ServiceName, ServiceState, State, Switch, array_sum, hash, sums,
 };
 use quorate_stored::upgrade::EARLIER_FORMAT;

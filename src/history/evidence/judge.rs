@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::{Fault, steps};
-use quorate_core::{
+use quorate_rules::{
     Author, Cause, Evidence, Opinion, Placement, Region, RegionEvidence, RegionName, Rule,
     RuleResult, Sentence, Service, Site, Stamp, Subject, Switch, Tally, Thresholds, Version, Vote,
 };
@@ -457,7 +457,7 @@ impl Judge<'_> {
         }
     }
 
-    /// Whether the core's own `rule` gives this result for the votes on a region.
+    /// Whether the rules' own `rule` gives this result for the votes on a region.
     fn follows_from_votes(
         &self,
         result: &RuleResult,

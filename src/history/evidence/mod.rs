@@ -7,7 +7,7 @@
 //!   "services": { NAME: { "bundles": [ the sealed switch, with "sums" and "hash" ], "head": HASH, "open": EPOCH or null } },
 //!   "sums": { JSON pointer: SHA-256 }, "hash": HASH }
 //! ```
-//! [`quorate_core::seal`] says how a bundle is summed, hashed and chained to the one before it. The whole document is summed and
+//! [`quorate_rules::seal`] says how a bundle is summed, hashed and chained to the one before it. The whole document is summed and
 //! hashed in the same way. Its bytes are its JSON with sorted keys, indented by two blanks, and a newline. Any other byte is a
 //! fault, so that each of them counts.
 //!

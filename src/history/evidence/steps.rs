@@ -3,7 +3,7 @@
 //! What an action really did cannot be checked, nor how long a lease or an outage lasted.
 
 use super::Fault;
-use quorate_core::{
+use quorate_rules::{
     ActionName, Author, Cause, InOutage, Procedure, Promotion, RegionName, Rule, Sentence, Service,
     Stamp, StepName, StepPhase, StepRun, StepStatus, Switch,
 };

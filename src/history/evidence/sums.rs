@@ -6,7 +6,7 @@ use serde::Deserialize as _;
 use serde_json::{Map, Value};
 
 use super::Fault;
-use quorate_core::{Hash, hash, sums};
+use quorate_rules::{Hash, hash, sums};
 
 /// The fields of a document without its sums and its hash.
 pub(super) fn content(document: &Map<String, Value>) -> Value {

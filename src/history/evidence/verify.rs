@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::{FORMAT, Fault, VERSION, document::canonical_text, judge::judge, sums};
-use quorate_core::{Hash, RulesVersion, Service, Switch, digest};
+use quorate_rules::{Hash, RulesVersion, Service, Switch, digest};
 use quorate_service_file as service_file;
 use quorate_stored::upgrade::NewerFormat;
 

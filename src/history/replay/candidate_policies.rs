@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_base::settings::diagnostic::Problems;
-use quorate_core::{Policy, Region, Service, ServiceName, human_duration};
+use quorate_rules::{Policy, Region, Service, ServiceName, human_duration};
 use quorate_service_file as service_file;
 
 /// Policy files; a later one wins.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{stamp, steps::Step};
-use quorate_core::{
+use quorate_rules::{
     Action, EndpointId, LogTime, NodeId, Opinion, Outcome, Region, RegionName, Report, ServiceName,
     Site, Stamp, State, millis,
 };
@@ -111,7 +111,7 @@ impl GroundTruth {
         for node in state
             .voters()
             .keys()
-            .filter(|node| state.node_opinion(**node, service, region) == Opinion::Down)
+            .filter(|node| state.health(service).node_opinion(**node, region) == Opinion::Down)
         {
             let Some(runs) = self.runs.get(node) else {
                 continue;

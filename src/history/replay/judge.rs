@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Options;
 use super::ground_truth::{GroundTruth, RegionHealth};
 use super::recorded_history::{AuthorisedSwitch, Course};
-use quorate_core::{
+use quorate_rules::{
     LogTime, Placement, RegionName, Service, ServiceName, Stamp, human_duration, millis,
 };
 

@@ -1,4 +1,4 @@
-//! What another policy would have done: a recording, run again through the same `core`.
+//! What another policy would have done: a recording, run again through the same `rules`.
 //!
 //! ```text
 //! recording ─▶ RecordedHistory: every command applied as it was ─▶ the actual switches, and how long writes took
@@ -36,7 +36,7 @@ mod svg;
 
 use std::{io, path::PathBuf, time::Duration};
 
-use quorate_core::{Stamp, State};
+use quorate_rules::{Stamp, State};
 use quorate_stored::recording::Damage;
 use quorate_stored::upgrade::NewerFormat;
 

@@ -8,7 +8,7 @@ use super::recorded_history::{AuthorisedSwitch, Pace, RecordedHistory, RecordedS
 use super::run_interpolator::RunInterpolator;
 use super::stamp;
 use super::steps::Step;
-use quorate_core::{
+use quorate_rules::{
     Action, Cause, Command, Departure, Epoch, Intent, LogTime, Policy, Position, Response, Service,
     ServiceName, ServiceState, Stamp, State, StepReport,
 };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{WRITE, report::GapLine, stamp, steps::Step};
-use quorate_core::{
+use quorate_rules::{
     Action, Cause, Command, Departure, EndpointId, Epoch, Intent, LogTime, NodeId, Placement,
     Position, RegionName, Report, Response, Service, ServiceName, ServiceState, Stamp, State,
     human_duration,

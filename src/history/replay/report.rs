@@ -10,7 +10,7 @@ use super::ground_truth::GroundTruth;
 use super::judge::{Judge, RealOutage};
 use super::policy_run::PolicyRun;
 use super::recorded_history::{AuthorisedSwitch, RecordedHistory, Targets, median};
-use quorate_core::{Placement, Policy, ServiceName, millis as ms};
+use quorate_rules::{Placement, Policy, ServiceName, millis as ms};
 use quorate_service_file::validate::POLICY_KEYS;
 
 /// The result of a replay.
@@ -394,7 +394,7 @@ fn timeline(
     recorded: &PolicyRun,
     candidate: &PolicyRun,
 ) -> Timeline {
-    let region = |region: &quorate_core::Region| {
+    let region = |region: &quorate_rules::Region| {
         let changes = truth
             .changes
             .get(&((name.clone(), region.name.clone()), None))

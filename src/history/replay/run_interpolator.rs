@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::recorded_history::RecordedHistory;
-use quorate_core::{EndpointId, LogTime, NodeId, Report, Run, ServiceName, State};
+use quorate_rules::{EndpointId, LogTime, NodeId, Report, Run, ServiceName, State};
 
 /// A run that is still going on, as it was last reported.
 #[derive(Debug)]

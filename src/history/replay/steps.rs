@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::FileTypeExt;
 
 use super::{Options, ReplayError, Source};
-use quorate_core::{Command, NodeId, Position, Site, State};
+use quorate_rules::{Command, NodeId, Position, Site, State};
 use quorate_stored::recording::{Damage, Decoder, Item, Record, Trimmer};
 
 /// How much of a file is read at once.

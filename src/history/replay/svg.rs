@@ -5,7 +5,7 @@ use std::{fmt::Write as _, time::Duration};
 use time::{OffsetDateTime, UtcOffset};
 
 use super::report::{PolicyOutcome, Report, SwitchLine, Timeline};
-use quorate_core::{human_duration, is_unprintable};
+use quorate_rules::{human_duration, is_unprintable};
 
 const WIDTH: u64 = 1200;
 const LEFT: u64 = 190;

@@ -19,8 +19,8 @@ use quorate_base::tls::Identity;
 use quorate_client::linux::become_owner;
 use quorate_client::terminal::{answer, is_person, note, say};
 use quorate_config::{self as config, Config, NodeSection};
-use quorate_core::{NodeId, Site};
 use quorate_raft as raft;
+use quorate_rules::{NodeId, Site};
 
 /// The largest certificate or secret, in bytes.
 const FILE_LIMIT: u64 = 1 << 20;

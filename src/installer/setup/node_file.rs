@@ -13,7 +13,7 @@ use super::provider::{self, Setting, Settings};
 use quorate_base::secret::Secret;
 use quorate_base::settings::Document;
 use quorate_config::ConfigError;
-use quorate_core::{ClusterId, NodeId, Site, file_duration};
+use quorate_rules::{ClusterId, NodeId, Site, file_duration};
 
 /// The port on which nodes listen, unless their address has another.
 const PORT: u16 = 7700;

@@ -11,8 +11,8 @@ use tracing::warn;
 use super::steps::CALL_TIMEOUT;
 use super::{Owner, ScratchRecord};
 use crate::{Leader, LeadershipLost, Log};
-use quorate_core::{AuditOutcome, DomainName, Record, human_duration};
 use quorate_providers::{FenceReading, ProviderError, Reading};
+use quorate_rules::{AuditOutcome, DomainName, Record, human_duration};
 
 /// How often a removal is tried in a row.
 const ATTEMPTS: u32 = 3;

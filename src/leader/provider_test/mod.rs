@@ -22,11 +22,12 @@ pub use self::report::ProviderTestReport;
 use self::report::subject;
 use self::steps::Steps;
 use super::{Leader, LeadershipLost, Log};
-use quorate_core::{
-    Action, Actor, AuditOutcome, ClusterId, DomainName, Epoch, Fence, ProviderName, Record,
-    RecordType, RecordValue, Response, RrSet, RuleOutcome, State,
-};
 use quorate_providers::{self as providers, Configured, FenceReading, Finding, Reading, Scratch};
+use quorate_rules::{
+    Action, Actor, AuditOutcome, ClusterId, DomainName, Epoch, Fence, ProviderName, Record,
+    RecordType, RecordValue, Response, RrSet, RuleOutcome,
+};
+use quorate_telling::ClusterState;
 
 /// The scratch record's values. No host has these addresses (RFC 5737).
 const FIRST: [u8; 4] = [192, 0, 2, 201];
@@ -273,7 +274,7 @@ impl<L: Log> Leader<L> {
     }
 }
 
-fn obstacle_in_state(state: &State, record: &Record) -> Option<Finding> {
+fn obstacle_in_state(state: &ClusterState, record: &Record) -> Option<Finding> {
     if state.audit().is_testing(&record.name) {
         return Some(under_way(record));
     }

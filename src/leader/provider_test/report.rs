@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::ScratchRecord;
 use super::clean_up::Leftovers;
-use quorate_core::{AuditOutcome, DomainName, RuleOutcome, human_duration};
 use quorate_providers::{self as providers, Finding, Grade, Grant, ProviderError};
+use quorate_rules::{AuditOutcome, DomainName, RuleOutcome, human_duration};
 
 /// The subjects of the findings, in the order of the steps.
 pub(super) mod subject {

@@ -5,8 +5,8 @@
 
 use super::ProviderTestReport;
 use super::report::subject;
-use quorate_core::{RuleOutcome, human_duration};
 use quorate_providers::Finding;
+use quorate_rules::{RuleOutcome, human_duration};
 
 /// People choose the secrets of these types, so any word could be one. Their codes are only a status or an exit code.
 const KINDS_WITH_PASSWORDS: [&str; 2] = ["exec", "powerdns"];

@@ -15,10 +15,10 @@ use super::report::{ProviderTestReport, failure, subject};
 use super::{FIRST, OUTDATED, SWITCHED, ScratchRecord, TestProgress};
 use crate::high_ttl::with_higher_ttl;
 use crate::{Leader, LeadershipLost, Log, Nameservers};
-use quorate_core::{HighTtl, NameserverLine, Record, RrSet, human_duration};
 use quorate_providers::{
     ConditionalWrite, FenceReading, Finding, Grade, HeldWrite, ProviderError, Reading,
 };
+use quorate_rules::{HighTtl, NameserverLine, Record, RrSet, human_duration};
 
 /// How long one read or write may take, with the provider's own waiting for its publication.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_mins(5);
@@ -408,7 +408,7 @@ fn advice_on_silence(nameservers: &dyn Nameservers, record: &Record) -> &'static
 #[cfg(test)]
 mod tests {
     use quorate_base::dns::nameservers::NameserverClient;
-    use quorate_core::fixtures::service;
+    use quorate_telling::fixtures::service;
 
     use super::*;
 

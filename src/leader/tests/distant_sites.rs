@@ -29,7 +29,7 @@ impl DistantLog {
 }
 
 impl Log for DistantLog {
-    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
+    fn with_state<R>(&self, read: impl FnOnce(&ClusterState) -> R) -> R {
         self.0.with_state(read)
     }
 

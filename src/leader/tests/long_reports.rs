@@ -4,13 +4,13 @@ use futures::future::join_all;
 
 use super::*;
 use crate::reports::REPORTS_LIMIT;
-use quorate_core::{EndpointId, Outcome, Report, Run};
+use quorate_rules::{EndpointId, Outcome, Report, Run};
 
 /// A log that refuses long entries, as the real one does.
 struct ShortLog(Arc<TestLog>);
 
 impl Log for ShortLog {
-    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
+    fn with_state<R>(&self, read: impl FnOnce(&ClusterState) -> R) -> R {
         self.0.with_state(read)
     }
 
@@ -49,8 +49,8 @@ fn report(node: u64, length: usize) -> Report {
         before: None,
         reason: "x".repeat(length),
         dependencies: vec![],
-        recent: quorate_core::Recent::default(),
-        warnings: quorate_core::Warnings::default(),
+        recent: quorate_rules::Recent::default(),
+        warnings: quorate_rules::Warnings::default(),
     };
     Report {
         node,

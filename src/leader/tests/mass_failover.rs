@@ -10,7 +10,7 @@ const ROUND: Duration = Duration::from_millis(50);
 struct SlowLog(Arc<TestLog>);
 
 impl Log for SlowLog {
-    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
+    fn with_state<R>(&self, read: impl FnOnce(&ClusterState) -> R) -> R {
         self.0.with_state(read)
     }
 
@@ -141,7 +141,7 @@ async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
 #[tokio::test(start_paused = true)]
 async fn the_next_sweep_finds_the_switches_of_services_that_have_not_changed() {
     let mut cluster = outage();
-    let freeze = quorate_core::Freeze {
+    let freeze = quorate_rules::Freeze {
         by: "op".to_owned(),
         reason: "release".into(),
         until: None,

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use quorate_aws::AwsError;
 use quorate_aws::dynamodb::{Description, Heartbeat, HeartbeatKey, Tables};
-use quorate_core::Table;
+use quorate_rules::Table;
 
 /// Every call fails.
 pub(crate) struct NoTables;

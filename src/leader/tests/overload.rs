@@ -18,7 +18,7 @@ struct BusyLog {
 }
 
 impl Log for BusyLog {
-    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
+    fn with_state<R>(&self, read: impl FnOnce(&ClusterState) -> R) -> R {
         self.log.with_state(read)
     }
 

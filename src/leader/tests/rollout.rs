@@ -2,7 +2,7 @@
 
 use super::*;
 use futures::future::BoxFuture;
-use quorate_core::{
+use quorate_rules::{
     EndpointId, Guard, GuardResult, GuardSource, Region, RolloutChange, RolloutPlan, RuleOutcome,
     Run,
 };
@@ -78,10 +78,10 @@ async fn rolling(guards: Vec<Guard>, every: Duration) -> World {
         before: None,
         reason: String::new(),
         dependencies: vec![],
-        recent: quorate_core::Recent::default(),
-        warnings: quorate_core::Warnings::default(),
+        recent: quorate_rules::Recent::default(),
+        warnings: quorate_rules::Warnings::default(),
     };
-    let catalogue = world.log.with_state(State::catalogue);
+    let catalogue = world.log.with_state(|state| state.catalogue());
     let runs = catalogue
         .endpoints
         .iter()

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::rush::{LONGEST_READ_DELAY, PLANNED_WRITES_AT_ONCE};
-use quorate_core::{DomainName, RecordType, Service};
+use quorate_rules::{DomainName, RecordType, Service};
 
 /// The default of `Provider::reads_before_rush`.
 const FIRST_FEW: usize = 16;

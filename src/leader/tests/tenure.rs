@@ -1,7 +1,7 @@
 //! While no quorum confirms the leader, log time goes on, waiting reports grow older, and it remembers what it sent.
 
 use super::*;
-use quorate_core::Report;
+use quorate_rules::Report;
 
 /// Leads until `work` is done.
 async fn lead(
@@ -50,7 +50,7 @@ async fn send_report(world: &World, tenure: &mut Option<Arc<Tenure>>, seq: u64) 
 }
 
 fn log_time(world: &World) -> LogTime {
-    world.log.with_state(State::log_time)
+    world.log.with_state(|state| state.log_time())
 }
 
 /// Invariant 4: an opinion expires by time that passes, also while the leader is without a quorum.
@@ -85,7 +85,8 @@ async fn a_report_waits_only_a_moment_for_a_slow_commit_and_ages_meanwhile() {
             tokio::time::sleep(Duration::from_millis(20)).await;
             let sent = Instant::now();
             assert!(leader.report(report(2)).await.is_ok());
-            let age = |state: &State| state.log_time().since(state.observations()[&1].received_at);
+            let age =
+                |state: &ClusterState| state.log_time().since(state.observations()[&1].received_at);
             (sent.elapsed(), world.log.with_state(age))
         };
         let (_, (took, age)) = tokio::join!(leader.report(report(1)), late);

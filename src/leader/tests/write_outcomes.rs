@@ -1,7 +1,7 @@
 //! The evidence says what really became of a write.
 
 use super::*;
-use quorate_core::DriftPolicy;
+use quorate_rules::DriftPolicy;
 
 /// What the evidence of epoch 2 says of the one record, after writes with these fates.
 async fn receipt_after(fates: &[Option<WriteFate>]) -> (String, World) {

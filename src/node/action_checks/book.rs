@@ -7,10 +7,10 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::node::record_checks::{CHECK_INTERVAL, RECHECK_INTERVAL};
-use quorate_core::{
+use quorate_inspect::actions::label;
+use quorate_rules::{
     ActionAnswer, ActionCall, ActionChecks, RegionName, RuleOutcome, ServiceName, clean, printable,
 };
-use quorate_inspect::actions::label;
 
 /// For how long a pass counts, if slow checks keep the next one waiting.
 const PASS_TTL: Duration = CHECK_INTERVAL.saturating_mul(3);

@@ -17,8 +17,9 @@ use super::record_checks::CHECK_PAUSE;
 use super::reload::next_reload;
 use super::selection::Selection;
 use super::{Node, Reloads};
-use quorate_core::{ServiceName, ServiceState, State};
 use quorate_inspect::actions::CHECKS_AT_ONCE;
+use quorate_rules::{ServiceName, ServiceState};
+use quorate_telling::ClusterState;
 
 impl Node {
     /// Never returns.
@@ -39,7 +40,7 @@ impl Node {
                 biased;
                 _ = next_reload(&mut reloads) => self.action_book().doubt(None, Instant::now()),
                 _ = ticks.tick() => {
-                    let state = self.raft.with_state(State::clone);
+                    let state = self.raft.with_machine(ClusterState::clone);
                     let wanted = with_checks.of(&state).filter_map(wanted).collect();
                     self.action_book().follow(wanted, Instant::now());
                 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::book::{Book, Wanted};
-use quorate_core::{ActionAnswer, ActionCall, Epoch, RuleOutcome, ServiceName};
+use quorate_rules::{ActionAnswer, ActionCall, Epoch, RuleOutcome, ServiceName};
 
 /// A service with the steps `scale` and `promote`, and the optional step `purge`.
 fn app(revision: u64, from: &str) -> Vec<(ServiceName, Wanted)> {

@@ -10,11 +10,12 @@ use super::entry::Entry;
 use super::job::{Job, Pace, Reason, Target};
 use super::zone::Zone;
 use crate::node::handover::{Unwritable, WriteErrors};
-use quorate_core::{
-    DomainName, NAMED_SERVICES_LIMIT, ProviderName, Record, RecordChecks, ServiceName,
-    ServiceState, Services, State, ZONES_LIMIT,
-};
 use quorate_inspect::write_check::WriteFailure;
+use quorate_rules::{
+    DomainName, NAMED_SERVICES_LIMIT, ProviderName, Record, RecordChecks, ServiceName,
+    ServiceState, Services, ZONES_LIMIT,
+};
+use quorate_telling::ClusterState;
 
 /// A zone that has had no check for so many of its periods counts as failed.
 const PERIODS: u32 = 3;
@@ -44,7 +45,7 @@ fn written_records(service: &ServiceState) -> &[Record] {
 
 impl Book {
     /// Takes over the records of the services that Quorate writes.
-    pub(super) fn follow(&mut self, state: &State, pace: impl Fn(&Record) -> Pace) {
+    pub(super) fn follow(&mut self, state: &ClusterState, pace: impl Fn(&Record) -> Pace) {
         let before = std::mem::replace(&mut self.seen, state.services().clone());
         let changed = state.services().changed_since(&before);
         let mut current = BTreeSet::new();

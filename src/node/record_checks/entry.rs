@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::failure::Failure;
 use super::job::{Job, Reason, Situation, Target};
-use quorate_core::ServiceState;
+use quorate_rules::ServiceState;
 
 #[derive(Debug)]
 pub(super) struct Entry {

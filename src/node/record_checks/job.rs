@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use quorate_core::{Epoch, Record, RegionName, RrSet, ServiceName, ServiceState};
 use quorate_providers::budget::CheckPrice;
+use quorate_rules::{Epoch, Record, RegionName, RrSet, ServiceName, ServiceState};
 
 #[derive(Debug, Clone)]
 pub(super) struct Job {

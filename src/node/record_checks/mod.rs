@@ -22,10 +22,11 @@ use tracing::{info, warn};
 use self::book::Book;
 use self::job::{Calls, Job, Pace, Reason};
 use super::Node;
-use quorate_core::{ProviderName, Record, State};
 use quorate_inspect::write_check::{Cause, WriteFailure};
 use quorate_providers::budget::{CheckPrice, Schedule};
 use quorate_providers::inspect::Inspector;
+use quorate_rules::{ProviderName, Record};
+use quorate_telling::ClusterState;
 
 /// How often a zone, a table or an action is checked.
 pub(super) const CHECK_INTERVAL: Duration = Schedule::READ_EVERY;
@@ -58,7 +59,7 @@ impl Node {
                     note_results(&mut book, results);
                 }
                 _ = ticks.tick() => {
-                    let state = self.raft.with_state(State::clone);
+                    let state = self.raft.with_machine(ClusterState::clone);
                     book.follow(&state, |record| self.pace(record, state.voters().len()));
                     self.update_write_checks(|all| book.compare(&std::mem::take(&mut all.inspected)));
                     for (provider, due) in book.due() {

@@ -3,8 +3,8 @@
 use tokio::time::advance;
 
 use super::*;
-use quorate_core::NAMED_SERVICES_LIMIT;
-use quorate_core::fixtures::{Cluster, service};
+use quorate_rules::NAMED_SERVICES_LIMIT;
+use quorate_telling::fixtures::{Cluster, service};
 
 const MINUTE: u32 = 60;
 const HOUR: u32 = 60 * MINUTE;

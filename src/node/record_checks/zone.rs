@@ -13,9 +13,9 @@ use super::entry::Entry;
 use super::failure::Failure;
 use super::job::{Calls, Job, Pace, Reason, Target};
 use super::{CHECK_INTERVAL, CHECK_PAUSE, RECHECK_INTERVAL};
-use quorate_core::{DomainName, Record};
 use quorate_inspect::write_check::{Cause, WriteFailure};
 use quorate_providers::budget::Schedule;
+use quorate_rules::{DomainName, Record};
 
 #[derive(Debug)]
 pub(super) struct Zone {

@@ -8,7 +8,7 @@ use time::macros::format_description;
 use super::MailSettings;
 use crate::Message;
 use crate::text::shorten;
-use quorate_core::ClusterId;
+use quorate_rules::ClusterId;
 
 /// How much of the text is in the subject, in bytes.
 const SUBJECT_LIMIT: usize = 160;

@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, oneshot};
 pub use self::settings::{Encryption, Login, MailAddress, MailError, MailServer, MailSettings};
 use self::smtp::Client;
 use super::{Message, SendError, TIMEOUT};
-use quorate_core::{ClusterId, human_duration};
+use quorate_rules::{ClusterId, human_duration};
 
 /// How many connections a channel has at once. A server that answers drop by drop keeps one beyond [`TIMEOUT`].
 const CONNECTIONS_LIMIT: usize = 4;

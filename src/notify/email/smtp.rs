@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 
 use super::{Encryption, Login, MailError, MailSettings};
 use crate::SendError;
-use quorate_core::excerpt;
+use quorate_rules::excerpt;
 
 /// The longest wait for a connection or an answer. After a silent address, it leaves time for the next one.
 const STEP_TIMEOUT: Duration = Duration::from_secs(7);

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::body::Body;
 use crate::answer::Failure;
-use quorate_core::{Bounds, HttpCheck, RegionName, Scalar};
+use quorate_rules::{Bounds, HttpCheck, RegionName, Scalar};
 
 /// The deepest nesting that `serde_json` reads.
 const DEPTH_LIMIT: usize = 127;

@@ -27,7 +27,7 @@ pub(super) use self::response::{Expectation, ParseJson, Reply};
 use super::answer::{Answer, Failure, Progress};
 use super::connect::{bounded, connect};
 use super::route::Route;
-use quorate_core::{HttpCheck, RegionName};
+use quorate_rules::{HttpCheck, RegionName};
 
 /// The first request of a probe in HTTP/1.1, which is the same each time.
 #[derive(Debug, Default, Clone)]

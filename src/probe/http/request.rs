@@ -6,7 +6,7 @@ use http::{HeaderValue, Method, Request, Uri, header};
 use crate::answer::{Failure, quote};
 use crate::proxy::ProxyRoute;
 use crate::route::Route;
-use quorate_core::HttpCheck;
+use quorate_rules::HttpCheck;
 
 /// One request of a probe.
 pub struct Step {
@@ -138,7 +138,7 @@ pub fn redirected(check: &HttpCheck, path: &str, location: &str) -> Result<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::Check;
+    use quorate_rules::Check;
     use quorate_service_file as service_file;
 
     #[test]

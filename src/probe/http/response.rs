@@ -8,7 +8,7 @@ use super::body::{Body, Encoding};
 use super::{dependencies, json};
 use crate::answer::{Answer, Failure, Progress, Stage};
 use crate::tcp::contains;
-use quorate_core::{HttpCheck, RegionName, WarningKind};
+use quorate_rules::{HttpCheck, RegionName, WarningKind};
 
 /// The longest head of a response that is read, in bytes.
 pub(super) const HEAD_LIMIT: usize = 128 * 1024;

@@ -11,7 +11,7 @@ use super::credentials::Credentials;
 use crate::budget::Budget;
 use crate::cloud::{Client, Dialect, Failure, Page, Refusal, Request, SetKey, Zones};
 use crate::{ProviderError, Result};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 const VERSION: (&str, &str) = ("api-version", "2018-05-01");
 

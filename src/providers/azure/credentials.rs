@@ -26,7 +26,7 @@ use crate::cloud::{Session, TokenSource, bearer};
 use crate::http::{self, BaseUrl, CallError, CallKind};
 use crate::{ProviderError, Result};
 use quorate_base::secret::Secret;
-use quorate_core::{excerpt, innermost};
+use quorate_rules::{excerpt, innermost};
 
 /// Who Quorate is at Azure.
 #[derive(Debug, Clone)]

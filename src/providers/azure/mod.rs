@@ -27,7 +27,7 @@ use super::{
 use api::Api;
 pub use credentials::{Cloud, Identity};
 pub(crate) use kind::KIND;
-use quorate_core::{Record, RegionName, RrSet, excerpt};
+use quorate_rules::{Record, RegionName, RrSet, excerpt};
 use sets::{FENCE_KEY, Found, Set};
 
 /// For how long Azure may still carry out a request after its connection was lost: an assumption.

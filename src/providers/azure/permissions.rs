@@ -10,7 +10,7 @@ use super::api::{Api, is_stale, zone_path};
 use super::sets::Found;
 use crate::cloud::{self, Refusal, SetKey};
 use crate::{Finding, Grant, inspect};
-use quorate_core::{DomainName, Record, RecordType};
+use quorate_rules::{DomainName, Record, RecordType};
 
 /// No set has this etag, because etags are random.
 const IMPOSSIBLE_ETAG: &str = "00000000-0000-0000-0000-000000000000";

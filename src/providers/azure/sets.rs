@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{FenceReading, ProviderError, Reading, Result, cloud};
-use quorate_core::{Fence, Record, RecordValue, RrSet};
+use quorate_rules::{Fence, Record, RecordValue, RrSet};
 
 /// The entry of the metadata that holds the fence.
 pub(super) const FENCE_KEY: &str = "quorate";

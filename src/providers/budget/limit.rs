@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use quorate_core::human_duration;
+use quorate_rules::human_duration;
 
 /// The regular checks of all nodes together get this part of a limit.
 const CHECKS_DIVISOR: u32 = 10;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::limit::Shares;
 use super::{Budget, Limit, PATIENCE, Postponed};
 use crate::{Finding, Providers, subject};
-use quorate_core::{DomainName, ProviderName, Record, Service, human_duration};
+use quorate_rules::{DomainName, ProviderName, Record, Service, human_duration};
 
 /// What to do about a limit that is too low.
 const TOO_FEW_CALLS: &str =

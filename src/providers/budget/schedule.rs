@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::CheckPrice;
 use crate::{Configured, Finding, Providers, subject};
-use quorate_core::{ProviderName, Record, human_duration};
+use quorate_rules::{ProviderName, Record, human_duration};
 
 const DAY: Duration = Duration::from_hours(24);
 /// A zone gets at least so many full checks in the time in which each record gets one.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Books, Budget, Price};
-use quorate_core::{DomainName, ProviderName};
+use quorate_rules::{DomainName, ProviderName};
 
 /// How long a turn waits for other records of its zone, which then share its calls.
 const BOARDING: Duration = Duration::from_millis(100);

@@ -12,7 +12,7 @@ use super::tokens::{TokenSource, Tokens};
 use crate::ProviderError;
 use crate::budget::Budget;
 use crate::http::{self, Answer, BaseUrl, CallKind, Meter, RETRY_AFTER_LIMIT};
-use quorate_core::{Record, excerpt};
+use quorate_rules::{Record, excerpt};
 
 /// How one API differs from the others.
 #[derive(Debug)]

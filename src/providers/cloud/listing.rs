@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::Client;
 use crate::Result;
 use crate::shared_calls::{Gathering, ZoneCalls};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 /// The name and type of a record set, as its API spells them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

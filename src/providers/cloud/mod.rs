@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{Finding, ProviderError, Result, subject};
 pub(super) use client::{Client, Dialect, Failure, Refusal, Request};
 pub(super) use listing::{Listing, Page, SetKey, Zones};
-use quorate_core::{Record, RecordValue, RegionName, RrSet, excerpt};
+use quorate_rules::{Record, RecordValue, RegionName, RrSet, excerpt};
 pub(super) use tokens::{Session, TokenSource, bearer};
 
 /// Gives a record set of a [`Listing`] its type.

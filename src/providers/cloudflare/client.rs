@@ -14,7 +14,7 @@ use super::kind::LIMIT;
 use crate::ProviderError;
 use crate::http::{self, Answer, BaseUrl, CallKind, Meter, sensitive};
 use quorate_base::secret::Secret;
-use quorate_core::{excerpt, human_duration};
+use quorate_rules::{excerpt, human_duration};
 
 /// "Record does not exist".
 const NO_SUCH_RECORD: i64 = 81_044;

@@ -5,7 +5,7 @@ use futures::future::{join_all, try_join};
 use super::entry::Entry;
 use super::{Cloudflare, CurrentRecords, entry};
 use crate::{ProviderError, Reading, Result};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 /// The most records of one name and type that are read: more than any RRset that fails over has.
 const ENTRIES_LIMIT: usize = 100;

@@ -57,7 +57,7 @@ use entry::{Batch, Entry};
 pub(crate) use kind::KIND;
 pub use permissions::policy;
 use quorate_base::secret::Secret;
-use quorate_core::{DomainName, Record, RecordType, RrSet, excerpt};
+use quorate_rules::{DomainName, Record, RecordType, RrSet, excerpt};
 use zones::Zones;
 
 /// For how long Cloudflare may still carry out a request after its connection was lost. Cloudflare promises no limit;

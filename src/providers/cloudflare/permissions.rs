@@ -10,7 +10,7 @@ use super::client::{Refusal, UserToken};
 use super::entry::Entry;
 use super::{CallError, CallKind, Client, Cloudflare};
 use crate::{Finding, Grant, inspect, subject};
-use quorate_core::{Record, excerpt};
+use quorate_rules::{Record, excerpt};
 
 /// No object has this id, because ids are random.
 pub(super) const IMPOSSIBLE_ID: &str = "00000000000000000000000000000000";

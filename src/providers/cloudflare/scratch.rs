@@ -7,7 +7,7 @@ use super::Cloudflare;
 use super::entry::Batch;
 use crate::scratch::require_unchanged;
 use crate::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 #[async_trait]
 impl Scratch for Cloudflare {

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::client::Client;
 use super::entry::is_name;
 use crate::{ProviderError, Result};
-use quorate_core::DomainName;
+use quorate_rules::DomainName;
 
 /// The known ids.
 #[derive(Debug)]

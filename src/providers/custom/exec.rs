@@ -36,7 +36,7 @@ use crate::{
     Scratch,
 };
 use quorate_base::process::{check_program, run};
-use quorate_core::{Record, RecordValue, RrSet, ServiceName, excerpt};
+use quorate_rules::{Record, RecordValue, RrSet, ServiceName, excerpt};
 
 /// The program and how to run it.
 #[derive(Debug, Clone)]

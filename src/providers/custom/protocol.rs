@@ -34,7 +34,7 @@ use serde_json::{Value, json};
 
 use crate::http::RETRY_AFTER_LIMIT;
 use crate::{ConditionalWrite, FenceReading, Finding, Reading, Receipt, Result, subject};
-use quorate_core::{Part, Record, RecordType, RecordValue, RrSet, ServiceName, clip, excerpt};
+use quorate_rules::{Part, Record, RecordType, RecordValue, RrSet, ServiceName, clip, excerpt};
 
 /// Where the fence is, in words.
 pub(crate) fn fence_place(keeper: &str, record: &Record) -> String {

@@ -27,7 +27,7 @@ use crate::{
 };
 use quorate_base::secret::Secret;
 use quorate_base::signature::{check_secret, signature};
-use quorate_core::{Record, RecordValue, ServiceName, excerpt};
+use quorate_rules::{Record, RecordValue, ServiceName, excerpt};
 
 /// For how long the endpoint may still carry out a request after its connection was lost: an assumption.
 const LONGEST_REQUEST: Duration = Duration::from_mins(2);

@@ -15,7 +15,7 @@ use crate::budget::Budget;
 use crate::http::CallKind;
 use crate::{ProviderError, Result};
 use quorate_aws::{Access, Clock};
-use quorate_core::{Fence, Record};
+use quorate_rules::{Fence, Record};
 
 /// Global Accelerator has one endpoint for all the world, in this region.
 const REGION: &str = "us-west-2";

@@ -9,7 +9,7 @@ use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
 use quorate_aws::settings::aws;
 use quorate_base::secret::Environment;
 use quorate_base::settings::Table;
-use quorate_core::Record;
+use quorate_rules::Record;
 
 pub const KIND: Kind = Kind {
     name: "global-accelerator",

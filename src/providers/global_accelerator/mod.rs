@@ -54,7 +54,7 @@ pub(crate) use kind::KIND;
 pub use permissions::{policy, policy_of_account};
 use pool::{DialChanges, EndpointGroup, ListenerArns, ListenerIds};
 use quorate_aws::Settings;
-use quorate_core::{Record, RecordValue, RegionName, RrSet, excerpt};
+use quorate_rules::{Record, RecordValue, RegionName, RrSet, excerpt};
 
 /// How often the groups are read again because the fence changed meanwhile.
 const READ_ROUNDS: usize = 3;

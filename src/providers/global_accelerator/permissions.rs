@@ -8,7 +8,7 @@ use super::errors::NO_GROUP;
 use super::pool::{self, ListenerIds, OPEN};
 use crate::aws::access_findings;
 use crate::{Finding, Grant, ProviderError, subject};
-use quorate_core::{Record, RegionName, RrSet};
+use quorate_rules::{Record, RegionName, RrSet};
 
 impl Accelerator {
     /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
@@ -187,7 +187,7 @@ pub fn policy_of_account(account: Option<&str>, records: &[Record]) -> Result<Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::RecordType;
+    use quorate_rules::RecordType;
 
     fn record(listener: &str, accelerator: &str) -> Record {
         Record {

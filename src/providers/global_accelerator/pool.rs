@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::{FenceReading, ProviderError, Reading, Result};
-use quorate_core::{Part, Record, RecordError, RecordType, RecordValue, RrSet, excerpt};
+use quorate_rules::{Part, Record, RecordError, RecordType, RecordValue, RrSet, excerpt};
 
 /// The dial of a group that gets all traffic of its region.
 pub(super) const OPEN: f32 = 100.0;

@@ -13,7 +13,7 @@ use super::sets::Change;
 use crate::budget::Budget;
 use crate::cloud::{Client, Dialect, Failure, Page, Refusal, Request, SetKey, Zones};
 use crate::{ProviderError, Receipt, Result};
-use quorate_core::{DomainName, excerpt};
+use quorate_rules::{DomainName, excerpt};
 
 pub(crate) const DIALECT: Dialect = Dialect {
     name: "Google",

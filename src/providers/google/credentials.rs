@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::cloud::{Session, TokenSource};
 use crate::{ProviderError, Result};
 use quorate_base::secret::Secret;
-use quorate_core::{excerpt, innermost};
+use quorate_rules::{excerpt, innermost};
 
 const HINT: &str = "check `credentials_file`; without it, Quorate tries GOOGLE_APPLICATION_CREDENTIALS, gcloud's login, and the service account of a machine at Google";
 

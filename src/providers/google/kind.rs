@@ -12,7 +12,7 @@ use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
 use quorate_base::secret::Environment;
 use quorate_base::settings::secret::{is_written, secret_text};
 use quorate_base::settings::{Table, Value};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 pub const KIND: Kind = Kind {
     name: "google",

@@ -27,7 +27,7 @@ use super::{
 use api::Api;
 pub use credentials::{Credentials, FileError};
 pub(crate) use kind::KIND;
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 use sets::{Change, Found};
 
 /// For how long Google may still carry out a request after its connection was lost: an assumption.

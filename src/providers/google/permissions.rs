@@ -6,7 +6,7 @@ use super::api::{Api, is_stale};
 use super::sets::{Change, Found, Set};
 use crate::impossible_write::{example_value, unwritten_text};
 use crate::{Finding, Grant, cloud, subject};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 const PERMISSIONS: &str = "dns.changes.create,dns.resourceRecordSets.create,dns.resourceRecordSets.delete,\
     dns.resourceRecordSets.list,dns.resourceRecordSets.update";

@@ -7,7 +7,7 @@ use crate::cloud::{self, SetKey};
 use crate::conditional_write::zone_file_text;
 use crate::{ConditionalWrite, FenceReading, ProviderError, Reading, Result};
 use quorate_base::dns::text::{quote, unquote};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

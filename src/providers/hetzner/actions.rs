@@ -12,7 +12,7 @@ use super::api::is_stale;
 use crate::cloud::{Client, Request};
 use crate::shared_calls::{Gathering, SharedCalls};
 use crate::{ProviderError, Result};
-use quorate_core::{Record, excerpt, human_duration};
+use quorate_rules::{Record, excerpt, human_duration};
 
 /// How long a write waits for its action.
 const PATIENCE: Duration = Duration::from_mins(1);

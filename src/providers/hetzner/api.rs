@@ -12,7 +12,7 @@ use super::HetznerConfig;
 use crate::Result;
 use crate::budget::Budget;
 use crate::cloud::{Client, Dialect, Page, Refusal, Request, SetKey, Zones};
-use quorate_core::DomainName;
+use quorate_rules::DomainName;
 
 pub(crate) const DIALECT: Dialect = Dialect {
     name: "Hetzner",

@@ -9,7 +9,7 @@ use crate::kind::{PolicyOptions, Question, Setup, base_url, require_dns_records}
 use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
 use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, secret::secret};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 pub const KIND: Kind = Kind {
     name: "hetzner",

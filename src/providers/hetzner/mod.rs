@@ -29,7 +29,7 @@ use actions::Actions;
 use api::Api;
 pub(crate) use kind::KIND;
 use quorate_base::secret::Secret;
-use quorate_core::{Record, RegionName, RrSet};
+use quorate_rules::{Record, RegionName, RrSet};
 use sets::Set;
 
 /// For how long Hetzner may still carry out a request after its connection was lost: an assumption.

@@ -7,7 +7,7 @@ use super::{Found, LEAST_TTL};
 use crate::cloud::{self, Failure, SetKey};
 use crate::impossible_write::unwritten_text;
 use crate::{Finding, Grant, inspect, subject};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 /// Changes the TTL of a set that does not exist. The API has no conditions, so only a random name is safe.
 pub(super) async fn check(api: &Api, record: &Record, found: Found) -> Finding {

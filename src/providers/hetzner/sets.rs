@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::conditional_write::zone_file_text;
 use crate::{ConditionalWrite, FenceReading, Reading, Result, cloud};
-use quorate_core::{Record, RecordType, RecordValue};
+use quorate_rules::{Record, RecordType, RecordValue};
 
 const FENCE_BEGINS: &str = "[quorate ";
 

@@ -17,7 +17,7 @@ use super::{OvhConfig, oauth2::OAuth2};
 use crate::ProviderError;
 use crate::http::{self, BaseUrl, BaseUrlError, CallKind, Meter, now, sensitive};
 use quorate_base::secret::Secret;
-use quorate_core::excerpt;
+use quorate_rules::excerpt;
 
 /// Stands between the ids in a path that names several objects.
 pub(super) const ID_SEPARATOR: &str = ",";

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 
 pub(super) use quorate_base::dns::text::{quote, unquote};
-use quorate_core::{DomainName, RecordType, RecordValue, RrSet};
+use quorate_rules::{DomainName, RecordType, RecordValue, RrSet};
 
 /// One value of an RRset: `GET /domain/zone/{zone}/record/{id}`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -10,7 +10,7 @@ use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
 use quorate_base::secret::Environment;
 use quorate_base::settings::Table;
 use quorate_base::settings::secret::{is_written, secret};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 pub const KIND: Kind = Kind {
     name: "ovh",

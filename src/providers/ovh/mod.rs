@@ -41,7 +41,7 @@ pub(crate) use kind::KIND;
 use optional_reads::RefusedReads;
 pub use permissions::policy;
 use quorate_base::secret::Secret;
-use quorate_core::{DomainName, Epoch, Fence, Record, RegionName, RrSet};
+use quorate_rules::{DomainName, Epoch, Fence, Record, RegionName, RrSet};
 use staged::{CALLS_BY_NAME, Staged};
 
 /// The minimum TTL that OVH publishes, in seconds.

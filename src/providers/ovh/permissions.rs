@@ -12,7 +12,7 @@ use super::records::require_no_errors;
 use super::{CallError, Endpoint, Ovh, load_balancer};
 use crate::http::CallKind;
 use crate::{Finding, Grant, Result, inspect, subject};
-use quorate_core::{DomainName, Record, RegionName, RrSet, clock_difference, excerpt};
+use quorate_rules::{DomainName, Record, RegionName, RrSet, clock_difference, excerpt};
 
 const OWN_CREDENTIAL: &str = "/auth/currentCredential";
 
@@ -453,7 +453,7 @@ pub fn policy(endpoint: &Endpoint, records: &[Record]) -> Vec<Grant> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::{RecordType, RuleOutcome};
+    use quorate_rules::{RecordType, RuleOutcome};
 
     fn record() -> Record {
         Record {

@@ -31,7 +31,7 @@ use super::{Ovh, after_publication, interim_fence};
 use crate::conditional_write::zone_file_text;
 use crate::http::CallKind;
 use crate::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt, Result};
-use quorate_core::{DomainName, Record, Sabotage, excerpt};
+use quorate_rules::{DomainName, Record, Sabotage, excerpt};
 
 /// How many records of a zone are staged at the same time.
 const EDITS_AT_ONCE: usize = 8;

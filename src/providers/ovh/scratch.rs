@@ -6,7 +6,7 @@ use super::Ovh;
 use super::staged::paths;
 use crate::scratch::require_unchanged;
 use crate::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 #[async_trait]
 impl Scratch for Ovh {

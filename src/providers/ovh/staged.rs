@@ -8,7 +8,7 @@ use super::client::{CallError, ID_SEPARATOR};
 use super::entry::{self, Entry};
 use crate::http::CallKind;
 use crate::{FenceReading, ProviderError, Reading, Result};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 /// How many entries one call reads. More ids would make the URL too long for some gateways.
 const IDS_PER_CALL: usize = 100;

@@ -37,7 +37,7 @@ pub(crate) use kind::KIND;
 pub use permissions::policy;
 use quorate_base::dns::text::{quote, unquote};
 use quorate_base::secret::Secret;
-use quorate_core::{DomainName, Record, RecordValue, RrSet, excerpt};
+use quorate_rules::{DomainName, Record, RecordValue, RrSet, excerpt};
 
 /// How often the record is read again because the fence changed meanwhile.
 const READ_ROUNDS: usize = 3;

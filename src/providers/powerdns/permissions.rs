@@ -5,7 +5,7 @@
 use super::PowerDns;
 use crate::conditional_write::require_dns;
 use crate::{Finding, Grant, inspect, subject};
-use quorate_core::{DomainName, Record, excerpt};
+use quorate_rules::{DomainName, Record, excerpt};
 
 impl PowerDns {
     /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::PowerDns;
 use crate::scratch::require_unchanged;
 use crate::{ConditionalWrite, HeldWrite, Provider, Reading, Result, Scratch};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 #[async_trait]
 impl Scratch for PowerDns {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::{Rfc2136, not_in_dns, update};
 use crate::shared_calls::Gathering;
 use crate::{ConditionalWrite, ProviderError, Receipt, Result};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 /// A write goes alone while at most so many are under way. Each message delays all later ones by a sync.
 pub(super) const LONE_WRITES: usize = 4;

@@ -12,7 +12,7 @@ use crate::{Grant, Kind, Provider, Settings};
 use quorate_base::dns::tsig::Algorithm;
 use quorate_base::secret::{Environment, Secret};
 use quorate_base::settings::{Table, secret::secret_text};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 pub const KIND: Kind = Kind {
     name: "rfc2136",

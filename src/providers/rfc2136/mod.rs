@@ -45,7 +45,7 @@ use quorate_base::dns::tsig::{Algorithm, Key, KeyError, Reply};
 use quorate_base::dns::wildcard;
 use quorate_base::dns::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
 use quorate_base::secret::Secret;
-use quorate_core::{Record, RecordType, RrSet, clock_difference};
+use quorate_rules::{Record, RecordType, RrSet, clock_difference};
 
 /// How many connections wait for their first answer at once. BIND's queue has room for ten new ones. The kernel drops any more
 /// and tries again after a second, which is long when many services leave a region.
@@ -61,7 +61,7 @@ pub struct Rfc2136Config {
     /// The zone's primary server, for updates and reads.
     pub server: ServerAddress,
     /// The key's name, as the server knows it.
-    pub key_name: quorate_core::DomainName,
+    pub key_name: quorate_rules::DomainName,
     pub algorithm: Algorithm,
     /// The key's secret in base64.
     pub secret: Secret,

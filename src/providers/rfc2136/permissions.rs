@@ -26,7 +26,7 @@ use super::{Rfc2136, SET_BOTH_CLOCKS};
 use crate::{Finding, Grant, ProviderError, inspect, subject};
 use quorate_base::dns::tsig::{FUDGE, Reply};
 use quorate_base::dns::wire::{self, Connection, LookupResult};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 /// The server's answer for a name that no key needs to change.
 #[derive(Debug, Clone, Copy)]

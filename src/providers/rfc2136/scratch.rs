@@ -7,7 +7,7 @@ use hickory_proto::rr::RecordType as WireType;
 use super::{Rfc2136, conditional_update, delete, not_in_dns};
 use crate::{ConditionalWrite, HeldWrite, Provider, Reading, Result, Scratch};
 use quorate_base::dns::wire;
-use quorate_core::Record;
+use quorate_rules::Record;
 
 #[async_trait]
 impl Scratch for Rfc2136 {

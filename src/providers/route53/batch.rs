@@ -10,7 +10,7 @@ use super::{Route53, entry};
 use crate::http::CallKind;
 use crate::shared_calls::in_batches;
 use crate::{ProviderError, Receipt, Result, aws::paid};
-use quorate_core::DomainName;
+use quorate_rules::DomainName;
 
 /// Record sets per request, the most that Route 53 returns. One name cannot have so many.
 const PAGE: i32 = 300;

@@ -7,7 +7,7 @@ use aws_sdk_route53::types::{
 use crate::conditional_write::zone_file_text;
 use crate::{ProviderError, Result};
 use quorate_base::dns::text;
-use quorate_core::{Alias, DomainName, Part, Record, RecordType, RecordValue, RrSet, excerpt};
+use quorate_rules::{Alias, DomainName, Part, Record, RecordType, RecordValue, RrSet, excerpt};
 
 /// The set identifiers of a rollout's parts begin with this.
 const PART: &str = "quorate-";

@@ -8,7 +8,7 @@ use crate::aws::paid;
 use crate::http::CallKind;
 use crate::impossible_write::{example_value, unwritten_text};
 use crate::{ProviderError, Result};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 impl Route53 {
     /// Asks to replace what was found by the `new` sets, and to delete a fence that does not exist. So it changes nothing.

@@ -9,7 +9,7 @@ use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
 use quorate_aws::settings::aws;
 use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, Value};
-use quorate_core::{DomainName, Record};
+use quorate_rules::{DomainName, Record};
 
 pub const KIND: Kind = Kind {
     name: "route53",

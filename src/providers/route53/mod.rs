@@ -65,7 +65,7 @@ pub use partition::Partition;
 pub use permissions::policy;
 use protections::Protection;
 use quorate_aws::{Access, Clock, Settings};
-use quorate_core::{DomainName, Record, RecordValue, RegionName, RrSet};
+use quorate_rules::{DomainName, Record, RecordValue, RegionName, RrSet};
 
 /// Hosted zones per page, and the most pages that are read: an account has at most 500 zones unless it asked for more.
 const ZONES: i32 = 100;

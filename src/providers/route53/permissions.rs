@@ -6,7 +6,7 @@ use super::impossible_batch::smallest_change;
 use super::{CurrentSets, Partition, Route53, entry};
 use crate::aws::access_findings;
 use crate::{Finding, Grant, inspect, subject};
-use quorate_core::{DomainName, Record, RuleOutcome};
+use quorate_rules::{DomainName, Record, RuleOutcome};
 
 /// The most characters of a managed policy, without white space (IAM User Guide, "IAM and AWS STS quotas").
 const POLICY_LIMIT: usize = 6_144;
@@ -147,7 +147,7 @@ pub fn policy(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::RecordType;
+    use quorate_rules::RecordType;
 
     #[test]
     fn the_policy_names_record_and_fence_and_nothing_else() {

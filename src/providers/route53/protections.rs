@@ -10,7 +10,7 @@ use super::{Route53, entry};
 use crate::aws::{is_throttled, paid};
 use crate::http::CallKind;
 use crate::{Finding, ProviderError, Result, subject};
-use quorate_core::{Record, excerpt};
+use quorate_rules::{Record, excerpt};
 
 const CALL: &str = "ListResourceRecordSetProtections";
 /// The most pages that are read. A page has 300 protections, and a zone 10,000 record sets unless its owner asked for more.

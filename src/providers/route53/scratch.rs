@@ -7,7 +7,7 @@ use super::batch::Changes;
 use super::{Route53, entry};
 use crate::scratch::require_unchanged;
 use crate::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
-use quorate_core::Record;
+use quorate_rules::Record;
 
 #[async_trait]
 impl Scratch for Route53 {

@@ -6,7 +6,7 @@ use super::errors::ROUTE53;
 use super::{CurrentSets, Route53, entry};
 use crate::http::CallKind;
 use crate::{Finding, Result, subject};
-use quorate_core::{Record, RecordValue, RegionName, RrSet, excerpt};
+use quorate_rules::{Record, RecordValue, RegionName, RrSet, excerpt};
 
 const FOLLOW_THE_RECORD: &str =
     "remove the health check from the record set, or let it watch a name that follows the switch";

@@ -10,7 +10,7 @@ use openraft::raft::AppendError;
 
 use crate::types::LogId;
 use crate::wire::AppendResult;
-use quorate_core::NodeId;
+use quorate_rules::NodeId;
 
 /// For each peer, the last term in which it acknowledged entries, and the highest index then. Clones share it.
 #[derive(Clone, Default)]

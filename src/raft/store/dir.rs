@@ -13,8 +13,8 @@ use super::engine::Engine;
 use super::files;
 use super::format::{self, Kind, Unreadable};
 use super::meta::MetaFile;
-use quorate_core::{ClusterId, NodeId, UnknownVersion};
 use quorate_proto::raft as pb;
+use quorate_rules::{ClusterId, NodeId, UnknownVersion};
 use quorate_stored::upgrade::{self, FORMAT, NewerFormat};
 
 /// The random key of a store. A certificate and its private key are often copied, with a configuration or a backup of it. So a node

@@ -4,11 +4,11 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::mem::take;
 
 use prost::Message;
-use serde::Serialize;
 
 use super::format::{self, FRAME_HEADER, Kind};
 use quorate_proto::raft as pb;
-use quorate_stored::checksummed::write_cbor;
+use quorate_stored::cbor::Encoder;
+use quorate_stored::checksummed::write_encoded;
 
 /// The number of `SnapshotFile::state`.
 const STATE_FIELD: u32 = 4;
@@ -20,7 +20,7 @@ pub(crate) fn write(
     out: &mut (impl Read + Write + Seek),
     version: u32,
     mut message: pb::SnapshotFile,
-    state: &impl Serialize,
+    state: Encoder<'_>,
 ) -> io::Result<u64> {
     let later_fields = pb::SnapshotFile {
         removed: take(&mut message.removed),
@@ -32,7 +32,7 @@ pub(crate) fn write(
 
     let gap = (FRAME_HEADER + head.len() + FIELD_HEADER) as u64;
     out.seek(SeekFrom::Start(gap))?;
-    let mut rest = write_cbor(state, out)?;
+    let mut rest = write_encoded(state, out)?;
     format::begin_field(&mut head, STATE_FIELD, rest.length);
     out.write_all(&tail)?;
     rest.add(&tail);
@@ -71,7 +71,8 @@ mod tests {
         for length in [0, 200, (1 << 21) - 6, (1 << 21) - 5] {
             let state = "x".repeat(length);
             let version = Kind::Snapshot.version();
-            files::replace_with(&path, |file| write(file, version, message.clone(), &state))
+            let encode: Encoder<'_> = &|out| quorate_stored::cbor::write(&state, out);
+            files::replace_with(&path, |file| write(file, version, message.clone(), encode))
                 .unwrap();
             let whole = pb::SnapshotFile {
                 state: wire::to_cbor(&state).into(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::dir::StoreKey;
-use quorate_core::StoreMark;
+use quorate_rules::StoreMark;
 
 /// The key of a store, how many of its writes are durable, and how long they take. Clones share the figures.
 #[derive(Debug, Clone)]

@@ -16,7 +16,7 @@ use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 
 use super::{dir::IDENTITY, *};
 use crate::types::{LoggedCommand, TypeConfig, log_id};
-use quorate_core::{Action, ClusterId, Command, LogTime};
+use quorate_rules::{Action, ClusterId, Command, LogTime};
 
 fn cluster() -> ClusterId {
     "test".parse().unwrap()
@@ -65,8 +65,8 @@ fn entry(term: u64, index: u64, size: usize) -> Entry {
     }
 }
 
-fn reports(size: usize) -> Vec<quorate_core::Report> {
-    let one = |n: usize| quorate_core::Report {
+fn reports(size: usize) -> Vec<quorate_rules::Report> {
+    let one = |n: usize| quorate_rules::Report {
         node: 1,
         seq: n as u64,
         blind: Some("x".repeat(90)),

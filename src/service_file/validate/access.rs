@@ -10,7 +10,7 @@ use super::texts::{headers, parsed};
 use quorate_base::headers::{is_credential, is_reserved_header, is_secret_header};
 use quorate_base::problem::{Path, Problem};
 use quorate_base::url;
-use quorate_core::{Access, AccessName, LONGEST_TIME, Tls, clip};
+use quorate_rules::{Access, AccessName, LONGEST_TIME, Tls, clip};
 
 const MAX_VALIDITY: Duration = LONGEST_TIME;
 /// How many secrets one probe may send.

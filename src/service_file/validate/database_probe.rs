@@ -3,7 +3,7 @@
 use super::fields::PolicyDraft;
 use super::findings::Findings;
 use quorate_base::problem::Path;
-use quorate_core::{ActionName, Probe, Region, ServiceName};
+use quorate_rules::{ActionName, Probe, Region, ServiceName};
 
 fn path() -> Path {
     Path::default().key("policy").key("database_probe")

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use quorate_core::{Bounds, Scalar};
+use quorate_rules::{Bounds, Scalar};
 
 /// How many records a service may have.
 pub const MAX_RECORDS: usize = 64;

@@ -3,7 +3,7 @@
 use std::{fmt, str::FromStr, time::Duration};
 
 use quorate_base::problem::{Path, Problem, Segment, Warning};
-use quorate_core::{clip, file_duration, join};
+use quorate_rules::{clip, file_duration, join};
 
 /// Collects what validation finds.
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::fields::GateDraft;
 use super::findings::Findings;
 use quorate_base::problem::Path;
-use quorate_core::{Gate, file_duration};
+use quorate_rules::{Gate, file_duration};
 
 const MAX_GATES: usize = 8;
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use super::fields::GuardDraft;
 use super::findings::{Findings, word};
 use quorate_base::problem::Path;
-use quorate_core::{Guard, GuardSource, Limit, Number};
+use quorate_rules::{Guard, GuardSource, Limit, Number};
 
 /// The guards in the order of the draft; `None` if one is refused.
 pub(super) fn validate(drafts: &[GuardDraft], findings: &mut Findings) -> Option<Vec<Guard>> {

@@ -8,7 +8,7 @@ use super::findings::Findings;
 use super::texts::{MAX_MATCHES, MAX_TEXT, headers, parsed, text};
 use quorate_base::problem::Path;
 use quorate_base::url;
-use quorate_core::{Bounds, HttpCheck, Number, clip};
+use quorate_rules::{Bounds, HttpCheck, Number, clip};
 
 const MAX_REDIRECTS: u8 = 10;
 

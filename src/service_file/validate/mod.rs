@@ -34,7 +34,7 @@ pub use self::policy::keys_of_version_1;
 use self::findings::Findings;
 use self::mode::Mode;
 use quorate_base::problem::{Path, Problem, Warning};
-use quorate_core::{Policy, Probe, Region, Service, ServiceName};
+use quorate_rules::{Policy, Probe, Region, Service, ServiceName};
 
 impl Draft {
     /// The service that this draft describes, and what is allowed in it but worth knowing.

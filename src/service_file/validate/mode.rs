@@ -5,7 +5,7 @@ use super::findings::Findings;
 use super::policy::key::Need;
 use super::policy::keys::POLICY_KEYS;
 use quorate_base::problem::Path;
-use quorate_core::clip;
+use quorate_rules::clip;
 
 /// What Quorate does with its decisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use super::texts::{parsed, text};
 use super::{http, table};
 use quorate_base::problem::Path;
 use quorate_base::url;
-use quorate_core::{
+use quorate_rules::{
     Check, DnsCheck, DomainName, DynamodbCheck, Family, GrpcCheck, Probe, RecordType, RecordValue,
     Scalar, Target, TcpCheck, file_duration,
 };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::fields::{MAX_RECORDS, RecordDraft};
 use super::findings::Findings;
 use quorate_base::problem::Path;
-use quorate_core::{DomainName, FENCE_LABEL, ProviderName, Record, RecordType};
+use quorate_rules::{DomainName, FENCE_LABEL, ProviderName, Record, RecordType};
 
 /// A record as far as it could be read, so that problems between records are reported together with those within one.
 struct Parts {

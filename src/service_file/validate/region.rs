@@ -8,7 +8,7 @@ use super::findings::Findings;
 use super::record::Records;
 use super::{probe, table};
 use quorate_base::problem::Path;
-use quorate_core::{Check, Probe, RecordType, RecordValue, Region, RegionName, Table};
+use quorate_rules::{Check, Probe, RecordType, RecordValue, Region, RegionName, Table};
 
 type Values = BTreeMap<RecordType, BTreeSet<RecordValue>>;
 

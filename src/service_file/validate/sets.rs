@@ -6,7 +6,7 @@ use super::fields::{Draft, MAX_VALUES};
 use super::findings::Findings;
 use super::mode::Mode;
 use quorate_base::problem::Path;
-use quorate_core::{Family, RecordType, RecordValue, Region};
+use quorate_rules::{Family, RecordType, RecordValue, Region};
 
 pub(super) fn check_active_active(
     draft: &Draft,

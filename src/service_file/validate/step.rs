@@ -6,7 +6,7 @@ use super::fields::{Draft, StepDraft};
 use super::findings::{Findings, word};
 use super::mode::Mode;
 use quorate_base::problem::Path;
-use quorate_core::{InOutage, Step, StepName, StepPhase, Work};
+use quorate_rules::{InOutage, Step, StepName, StepPhase, Work};
 
 const MAX_STEPS: usize = 32;
 const TIMEOUT: Duration = Duration::from_mins(1);

@@ -3,7 +3,7 @@
 use super::fields::TableDraft;
 use super::findings::Findings;
 use quorate_base::problem::Path;
-use quorate_core::Table;
+use quorate_rules::Table;
 
 /// Names and character sets as in Amazon DynamoDB's "Supported data types and naming rules".
 pub(super) fn validate(at: &Path, draft: &TableDraft, findings: &mut Findings) -> Option<Table> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::findings::Findings;
 use quorate_base::problem::Path;
-use quorate_core::clip;
+use quorate_rules::clip;
 
 /// The longest text that is compared or sent, in bytes.
 pub(super) const MAX_TEXT: usize = 4096;

@@ -9,7 +9,7 @@ use super::findings::Findings;
 use super::mode::Mode;
 use quorate_base::problem::Path;
 use quorate_base::url;
-use quorate_core::{
+use quorate_rules::{
     DomainName, PUBLICATION_LIMIT, RecordValue, RegionName, ValuesByType, WatchedDns, clip,
 };
 

@@ -15,7 +15,7 @@ use crate::bounded::read_cbor;
 use crate::cbor;
 use crate::checksummed::{Written, write_cbor};
 use crate::upgrade::{EARLIER_FORMAT, EarlierSegment, FORMAT, NewerFormat};
-use quorate_core::Position;
+use quorate_rules::Position;
 
 /// No CBOR item begins with these two bytes, and no text contains the first.
 const MARK: [u8; 2] = [0xff, 0x51];
@@ -366,7 +366,7 @@ impl<R: Read> Iterator for Items<R> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::{Action, Command, LogTime};
+    use quorate_rules::{Action, Command, LogTime};
 
     #[test]
     fn all_ways_to_write_a_record_give_the_same_bytes() {

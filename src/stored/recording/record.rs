@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::upgrade::{Converted, FORMAT, Followed};
-use quorate_core::{ClusterId, Command, NodeId, Position, Site, State};
+use quorate_rules::{ClusterId, Command, NodeId, Position, Site, State};
 
 /// The first record of a segment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

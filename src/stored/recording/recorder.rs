@@ -16,7 +16,7 @@ use super::format::{self, encode, encode_command};
 use super::record::{Record, SegmentHeader};
 use super::segments;
 use quorate_base::runtime;
-use quorate_core::{ClusterId, NodeId, Position, State, millis};
+use quorate_rules::{ClusterId, NodeId, Position, State, millis};
 
 /// How many records may wait for the disk: as many as a thousand services cause when they leave a region.
 const QUEUE: usize = 4_096;

@@ -1,7 +1,7 @@
 //! Cuts a stretch of time out of a recording. What lies before it becomes the state that it begins with.
 
 use super::record::{Record, SegmentHeader};
-use quorate_core::State;
+use quorate_rules::State;
 
 /// Keeps what was recorded between two wall times (ms since 1970, both included), record after record.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Serialize, Serializer};
 
 use super::{UpgradeError, cbor, format_1a, format_1b, format_2};
-use quorate_core::{Action, Command, NodeId, Position, Response, Site, State};
+use quorate_rules::{Action, Command, NodeId, Position, Response, Site, State};
 
 /// A state in an earlier format. It serialises as its release did, so its hash is that of the release's nodes.
 #[derive(Debug, Clone)]
@@ -106,6 +106,14 @@ impl EarlierState {
             }
         }
         Ok(converted)
+    }
+
+    /// The CBOR of its notices, which [`Self::convert`] leaves out. Format 1a has none.
+    pub fn notices(&self) -> Option<Vec<u8>> {
+        match &self.0 {
+            Format::A(_) => None,
+            Format::B(state) | Format::Either(_, state) => Some(cbor::encode(&state.notices)),
+        }
     }
 
     /// The same state for readers, while the log is still that of the earlier release.

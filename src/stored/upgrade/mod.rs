@@ -1,16 +1,16 @@
 //! Everything that earlier releases wrote or named. No other module knows their formats or their words.
 //!
 //! ```text
-//!  format 1a ──▶ format 1b ──▶ format 2: the types of `core`
+//!  format 1a ──▶ format 1b ──▶ format 2: the types of `rules`
 //!  (3003dda)     (7eae42b)     (0.2.0)
 //! ```
 //! An entry of the log has the result that the release which wrote it gave it. So each earlier format has a frozen reader with
-//! that release's rules, and `core` is free to change. Only states are converted, one format to the next.
+//! that release's rules, and `rules` is free to change. Only states are converted, one format to the next.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `format_1a`, `format_1b` | the types and rules of a released format. Their results never change |
-//! | `format_2` | from format 1b to the types of `core`. It changes when they do |
+//! | `format_2` | from format 1b to the types of `rules`. It changes when they do |
 //! | `earlier` | a state of either earlier format, and how it follows a log |
 //! | `recording` | the records of an earlier recording as today's |
 //! | `store` | the copy of an earlier store |
@@ -37,10 +37,10 @@ pub const FORMAT: u32 = 2;
 pub const EARLIER_FORMAT: u32 = 1;
 
 /// A site's opinion in the formats 1a and 1b: unknown unless all its nodes have the same one.
-pub fn earlier_site_opinion(nodes: &[quorate_core::Opinion]) -> quorate_core::Opinion {
+pub fn earlier_site_opinion(nodes: &[quorate_rules::Opinion]) -> quorate_rules::Opinion {
     match nodes {
         [first, others @ ..] if others.iter().all(|other| other == first) => *first,
-        _ => quorate_core::Opinion::Unknown,
+        _ => quorate_rules::Opinion::Unknown,
     }
 }
 

@@ -6,7 +6,7 @@ use ciborium::Value;
 use serde::Deserialize;
 
 use super::{EarlierState, Followed, UpgradeError, cbor};
-use quorate_core::{NodeId, Position, Site, State};
+use quorate_rules::{NodeId, Position, Site, State};
 
 /// What follows the header of a segment in both earlier formats.
 #[derive(Deserialize)]

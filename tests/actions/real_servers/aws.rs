@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use quorate::core::RuleOutcome::{Fail, Pass};
+use quorate::rules::RuleOutcome::{Fail, Pass};
 
 use super::{output, run_cases, shell};
 use crate::actions::{EXAMPLES, back, check, expect, gate, parse, run, snippet};

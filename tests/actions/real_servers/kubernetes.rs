@@ -3,8 +3,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use quorate::core::ActionCall;
-use quorate::core::RuleOutcome::{Fail, Pass, Unknown};
+use quorate::rules::ActionCall;
+use quorate::rules::RuleOutcome::{Fail, Pass, Unknown};
 use serde_json::{Value, json};
 
 use super::{START_TIMEOUT, output, shell};

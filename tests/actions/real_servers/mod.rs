@@ -10,7 +10,7 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use quorate::actions::Definitions;
-use quorate::core::{ActionCall, RuleOutcome};
+use quorate::rules::{ActionCall, RuleOutcome};
 
 use crate::common::daemon::START_TIMEOUT;
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use nix::sys::signal::Signal;
-use quorate::core::RuleOutcome::{Fail, Pass, Unknown};
+use quorate::rules::RuleOutcome::{Fail, Pass, Unknown};
 use serde_json::json;
 
 use super::{START_TIMEOUT, output, shell, until_it_passes};

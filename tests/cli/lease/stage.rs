@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate::api::cluster::{Cluster as _, ClusterError};
-use quorate::core::{Action, Response, State};
+use quorate::rules::{Action, Response};
+use quorate::telling::ClusterState;
 use tokio::runtime::{Builder, Runtime};
 
 use super::runner::{ON_LOSS, Runner};
@@ -85,7 +86,7 @@ impl Stage {
 
     pub fn has_watchdog(&self, region: &str) -> bool {
         let mut has = false;
-        self.world.fake.with_state(&mut |state: &State, _| {
+        self.world.fake.with_state(&mut |state: &ClusterState, _| {
             let app = state.services().values().next().unwrap();
             has = app.has_watchdog(&region.parse().unwrap(), state.log_time());
         });

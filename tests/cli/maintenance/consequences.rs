@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate::core::{Action, ClusterVersion};
+use quorate::rules::{Action, ClusterVersion};
 
 use super::{EU_2, Pki, World, file};
 use crate::page::fleet;

@@ -6,7 +6,7 @@ mod servers;
 
 use std::fs;
 
-use quorate::core::{Action, ClusterVersion};
+use quorate::rules::{Action, ClusterVersion};
 
 use super::fake::Pki;
 use super::{Said, World};

@@ -4,7 +4,7 @@ use quorate::api::{
     http::Answers,
     metrics::{Counters, NodeAnswers},
 };
-use quorate::core::{Epoch, RecordValue, RrSet};
+use quorate::rules::{Epoch, RecordValue, RrSet};
 
 use super::{EU_1, EU_2, World, file};
 use crate::page::fleet;

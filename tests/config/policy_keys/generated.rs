@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::core::{file_duration, human_duration, join};
+use quorate::rules::{file_duration, human_duration, join};
 use quorate::service_file::validate::{
     Fallback, MAX_REGIONS, MAX_WINDOWS, Need, POLICY_KEYS, PolicyKey, Values,
 };

@@ -4,7 +4,7 @@ mod generated;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::core::{Policy, Service, file_duration, human_duration};
+use quorate::rules::{Policy, Service, file_duration, human_duration};
 use quorate::service_file::validate::{POLICY_KEYS, PolicyKey, Values, keys_of_version_1};
 use quorate::service_file::{parse, parse_policy};
 

@@ -4,7 +4,7 @@
 
 use super::pool::{self, EndpointGroup};
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Record, RecordType, RrSet};
+use quorate_rules::{Record, RecordType, RrSet};
 
 pub const TARGETS: &[Target] = &[Target {
     name: "accelerator-groups",

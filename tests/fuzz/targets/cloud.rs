@@ -10,7 +10,7 @@ use super::{Failure, Refusal, Request, decode};
 use crate::http::Answer;
 use crate::{ProviderError, azure, google, hetzner};
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Record, RecordType};
+use quorate_rules::{Record, RecordType};
 
 pub const TARGETS: &[Target] = &[Target {
     name: "cloud-answer",

@@ -9,7 +9,7 @@ use super::entry::{self, Entry};
 use super::{Batch, client};
 use crate::http::{Answer, CallKind};
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Epoch, Fence, Record, RecordType};
+use quorate_rules::{Epoch, Fence, Record, RecordType};
 
 pub const TARGETS: &[Target] = &[Target {
     name: "cloudflare-answer",

@@ -7,7 +7,7 @@ use super::balancer::{Balancer, Pool, Pools};
 use crate::cloudflare::fuzz::decoded;
 use crate::{ConditionalWrite, FenceReading, Reading};
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
+use quorate_rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 
 pub const TARGETS: &[Target] = &[Target {
     name: "cloudflare-pools-answer",

@@ -14,7 +14,7 @@ use quorate_base::dns::tsig::{Algorithm, Key};
 use quorate_base::dns::wire::{self, LookupResult, ServerAddress};
 use quorate_base::fuzz::{Target, assert_round_trip, split_kind, with_kind};
 use quorate_base::secret::Secret;
-use quorate_core::{Record, RecordType};
+use quorate_rules::{Record, RecordType};
 
 pub use super::cloud::fuzz::TARGETS as CLOUD_TARGETS;
 

@@ -8,8 +8,9 @@ use tonic::{Code, Status};
 use super::{admin, audit, errors, parse};
 use crate::convert;
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Epoch, RegionName, Rule, ServiceName, ServiceState, State};
 use quorate_proto::v1;
+use quorate_rules::{Epoch, RegionName, Rule, ServiceName, ServiceState};
+use quorate_telling::ClusterState;
 
 pub const TARGETS: &[Target] = &[
     Target {
@@ -75,7 +76,7 @@ fn request(input: &[u8]) {
                 return;
             };
             let (state, _) = quorate_service_file::samples::sample_state();
-            let _ = refused(audit::page(&state, &request));
+            let _ = refused(audit::page(&state.into(), &request));
         }
         _ => {
             let Ok(v1::ListServicesRequest { consistency }) = Message::decode(bytes) else {
@@ -136,7 +137,7 @@ fn requests() -> Vec<Vec<u8>> {
 }
 
 /// Everything that the API says of a service.
-pub fn service_answers(state: &State, service: &ServiceState) -> Vec<Vec<u8>> {
+pub fn service_answers(state: &ClusterState, service: &ServiceState) -> Vec<Vec<u8>> {
     let name = &service.config().name;
     let explained = state
         .explain(name, None)
@@ -196,7 +197,7 @@ pub fn answers() -> Vec<Vec<u8>> {
     let answers = state
         .services()
         .get(&name)
-        .map(|service| service_answers(&state, service))
+        .map(|service| service_answers(&state.clone().into(), service))
         .unwrap_or_default();
     answers.into_iter().chain(details).collect()
 }

@@ -10,9 +10,9 @@ use super::{
     ProviderTraits, RecordFindings,
 };
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::State;
 use quorate_providers::{Finding, Grade, Grant};
 use quorate_stored::bounded::read_cbor;
+use quorate_telling::ClusterState;
 
 pub const TARGETS: &[Target] = &[Target {
     name: "inspection",
@@ -39,12 +39,12 @@ fn read(input: &[u8]) {
         found: Ok(found),
         took: Duration::MAX,
     }];
-    let state = State::default();
-    let intent = quorate_core::Intent {
+    let state = ClusterState::default();
+    let intent = quorate_rules::Intent {
         service: "app".parse().expect("a name"),
-        epoch: quorate_core::Epoch(2),
+        epoch: quorate_rules::Epoch(2),
         to: "us-east-1".parse().expect("a name"),
-        cause: quorate_core::Cause::Failover,
+        cause: quorate_rules::Cause::Failover,
         found: None,
     };
     for leader in [None, Some(2)] {

@@ -7,6 +7,8 @@
 //! panic or take excessive memory or time. A [`Target`] calls one decoder as the product does, and checks properties of
 //! accepted values, for example that they encode and decode to themselves.
 
+use quorate_telling::ClusterState;
+
 mod recording;
 mod state;
 mod texts;
@@ -17,8 +19,10 @@ pub use quorate_base::fuzz::Target;
 const ACROSS_CRATES: &[Target] = &[
     Target {
         name: "snapshot",
-        run: |input| quorate_raft::fuzz::snapshot(input, state::query_everything),
-        seeds: quorate_raft::fuzz::snapshots,
+        run: |input| {
+            quorate_raft::fuzz::snapshot(input, ClusterState::TYPE, state::query_everything)
+        },
+        seeds: || quorate_raft::fuzz::snapshots(ClusterState::TYPE),
     },
     Target {
         name: "cli-shown",

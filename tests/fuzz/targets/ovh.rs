@@ -11,7 +11,7 @@ use super::records::canonical;
 use crate::FenceReading;
 use crate::http::CallKind;
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Record, RecordType};
+use quorate_rules::{Record, RecordType};
 
 pub use super::load_balancer::fuzz::TARGETS as BALANCER_TARGETS;
 

@@ -5,7 +5,7 @@
 use super::farm::{Farm, FarmDetails, FarmPath, PendingChanges, Server, Task};
 use super::farm_name::FarmName;
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Record, RecordType};
+use quorate_rules::{Record, RecordType};
 
 pub const TARGETS: &[Target] = &[Target {
     name: "ovh-iplb-answer",

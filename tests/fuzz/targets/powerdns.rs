@@ -6,7 +6,7 @@ use reqwest::header::HeaderMap;
 
 use super::{Answer, CallKind, found, reading, refused};
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Record, RecordType};
+use quorate_rules::{Record, RecordType};
 
 pub const TARGETS: &[Target] = &[Target {
     name: "powerdns-answer",

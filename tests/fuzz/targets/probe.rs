@@ -17,7 +17,7 @@ use super::proxy::ProxyRoute;
 use super::route::Route;
 use super::{dns, grpc, tls};
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{
+use quorate_rules::{
     Bounds, DETAIL_LIMIT, DnsCheck, GrpcCheck, HttpCheck, Number, Observation, RecordType,
     RecordValue, Scalar, Target as Endpoint,
 };
@@ -339,7 +339,7 @@ fn grpc_answer(input: &[u8]) {
         target: endpoint(),
         tls: None,
         service: "app".to_owned(),
-        access: quorate_core::Access::default(),
+        access: quorate_rules::Access::default(),
     };
     let asked = |stream| async move {
         let asked = grpc::ask(stream, &check, ::http::HeaderMap::new());

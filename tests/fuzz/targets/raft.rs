@@ -9,8 +9,8 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{applied::AppliedState, store, types::log_id, wire};
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Action, MembershipChange, Refusal, Report, Response, State};
 use quorate_proto::raft as pb;
+use quorate_rules::{Action, Machine, MachineType, MembershipChange, Refusal, Report, Response};
 
 pub use super::store::fuzz::TARGETS as STORE_TARGETS;
 
@@ -272,27 +272,27 @@ fn some_cbor() -> Vec<Vec<u8>> {
 }
 
 /// A snapshot as a frame (kind 0) or as its payload. An accepted state must answer all queries.
-pub fn snapshot(input: &[u8], query_everything: fn(&State)) {
+pub fn snapshot<M: Machine>(input: &[u8], machine_type: MachineType, query_everything: fn(&M)) {
     let Some((kind, bytes)) = split_kind(input) else {
         return;
     };
     let sealed = store::format::write_frame(store::format::Kind::Snapshot, bytes);
     let file = if kind == 0 { bytes.to_vec() } else { sealed };
-    let Ok(mut applied) = AppliedState::decode(&file.into()) else {
+    let Ok(mut applied) = AppliedState::decode(&file.into(), machine_type) else {
         return;
     };
     let encoded = applied.encode();
-    let again = AppliedState::decode(&encoded).expect("an encoded message is valid");
+    let again = AppliedState::decode(&encoded, machine_type).expect("an encoded message is valid");
     assert_eq!(again.encode(), encoded);
-    query_everything(&applied.state);
+    query_everything(super::applied::downcast(applied.machine.as_ref()));
     for entry in store::fuzz::log() {
         let _ = applied.apply(entry, None);
-        query_everything(&applied.state);
+        query_everything(super::applied::downcast(applied.machine.as_ref()));
     }
 }
 
-pub fn snapshots() -> Vec<Vec<u8>> {
-    let mut applied = AppliedState::default();
+pub fn snapshots(machine_type: MachineType) -> Vec<Vec<u8>> {
+    let mut applied = AppliedState::new(machine_type);
     let mut files = Vec::new();
     for entry in store::fuzz::log() {
         let _ = applied.apply(entry, None);

@@ -8,7 +8,7 @@ use aws_sdk_route53::types::{AliasTarget, ResourceRecordSet, RrType};
 use super::{entry, errors, protections};
 use crate::FenceReading;
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Record, RecordType};
+use quorate_rules::{Record, RecordType};
 
 pub const TARGETS: &[Target] = &[Target {
     name: "route53-answer",

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::{
+use quorate_rules::{
     Action, Actor, AuditOutcome, Cause, ClusterVersion, Command, EndpointId, Epoch, Freeze, Intent,
     Lag, LogTime, MembershipChange, NodeId, Outcome, Position, Region, Replica, ReplicationSample,
     Report, Run, SelfCheck, Service, ServiceName, State,
@@ -171,13 +171,13 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
         before: Some(4),
         reason: "timeout".to_owned(),
         dependencies: vec!["db".to_owned()],
-        recent: quorate_core::Recent::default(),
-        warnings: quorate_core::Warnings::default(),
+        recent: quorate_rules::Recent::default(),
+        warnings: quorate_rules::Warnings::default(),
     };
     let self_check = SelfCheck {
         dns: [(
             "app".parse().unwrap(),
-            quorate_core::DnsOpinion::Wrong("no answer".to_owned()),
+            quorate_rules::DnsOpinion::Wrong("no answer".to_owned()),
         )]
         .into(),
         actions: [].into(),
@@ -186,7 +186,7 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
         peers: [(2, false)].into(),
         zones: [("example.com at main".to_owned(), Some("BADSIG".to_owned()))].into(),
         certificate_expires: Some(7),
-        records: Some(quorate_core::RecordChecks {
+        records: Some(quorate_rules::RecordChecks {
             revision: 3,
             services: [("app".parse().unwrap(), Some("REFUSED".to_owned()))].into(),
         }),

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use quorate_base::fuzz::Target;
-use quorate_core::{Command, LogTime, Position, State};
+use quorate_rules::{Command, LogTime, Position};
 use quorate_service_file::samples::{empty_state, log};
+use quorate_telling::ClusterState;
 
 pub(super) const TARGETS: &[Target] = &[Target {
     name: "apply",
@@ -14,7 +15,7 @@ pub(super) const TARGETS: &[Target] = &[Target {
 
 /// Lists of commands in CBOR. An empty list is an election.
 fn apply(mut input: &[u8]) {
-    let mut state = empty_state();
+    let mut state = ClusterState::from(empty_state());
     let mut at = state.position();
     while let Ok(commands) = ciborium::from_reader::<Vec<Command>, _>(&mut input) {
         if commands.is_empty() {
@@ -33,20 +34,20 @@ fn apply(mut input: &[u8]) {
     // A snapshot must contain the same state.
     let mut written = Vec::new();
     ciborium::into_writer(&state, &mut written).expect("the state serialises");
-    let read: State = ciborium::from_reader(&written[..]).expect("a state reads back");
+    let read: ClusterState = ciborium::from_reader(&written[..]).expect("a state reads back");
     assert_eq!(read, state);
     assert_eq!(read.check(), Ok(()));
 }
 
 /// Runs all queries that a node makes.
-pub(crate) fn query_everything(state: &State) {
+pub(crate) fn query_everything(state: &ClusterState) {
     let _ = (state.due(), state.catalogue());
     for (name, service) in state.services() {
         let _ = (state.explain(name, None), service.switches().count());
         let _ = quorate_api::grpc::fuzz::service_answers(state, service);
         for region in &service.config().regions {
             let _ = (
-                state.tally(service, &region.name),
+                state.health(service).tally(&region.name),
                 service.answers(&region.name),
             );
             let _ = state.explain(name, Some(&region.name));
@@ -187,7 +188,7 @@ mod tests {
                 let command = command.get_mut(&mut commands);
                 apply_edit(command, place.index(count(command)), edit);
             }
-            let (mut state, mut at) = (empty_state(), Position { term: 1, index: 1 });
+            let (mut state, mut at) = (ClusterState::from(empty_state()), Position { term: 1, index: 1 });
             for command in commands.iter().filter_map(|command| command.deserialized::<Command>().ok()) {
                 at.index += 1;
                 state.apply(at, &command);

@@ -12,7 +12,7 @@ use super::{LogStore, StoreKey, dir, meta};
 use crate::types::{Entry, LoggedCommand, Membership, Vote, log_id};
 use crate::{Member, wire};
 use quorate_base::fuzz::{Target, split_kind, with_kind};
-use quorate_core::{Command, LogTime};
+use quorate_rules::{Command, LogTime};
 
 pub const TARGETS: &[Target] = &[
     Target {

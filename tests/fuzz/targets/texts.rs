@@ -9,7 +9,7 @@ use quorate_base::fuzz::{Target, assert_round_trip};
 use quorate_base::tls::{Identity, pki};
 use quorate_base::url;
 use quorate_config as config;
-use quorate_core::{
+use quorate_rules::{
     Check, ClusterId, DomainName, DriftPolicy, Failback, Fence, GateUnknown, HttpCheck, Policy,
     Probe, Quorum, Record, RecordType, RecordValue, Region, RegionName, Rule, Scalar, Service,
     Target as Address, Tls,

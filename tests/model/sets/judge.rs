@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::core::Cause;
+use quorate::rules::Cause;
 
 use super::Shape;
 

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use quorate::core::fixtures::service;
-use quorate::core::{
+use quorate::rules::{
     Action, Cause, Command, Epoch, Failback, Freeze, Intent, LogTime, NameserverLine, Outcome,
     Position, Probe, Recent, Record, RecordReport, RecordType, RecordValue, RegionName, Report,
     Response, RolloutChange, RolloutPlan, Rule, Run, Service, ServiceState, State, Warnings,
 };
+use quorate::telling::ClusterState;
+use quorate::telling::fixtures::service;
 
 use super::judge::{Answer, Decision, Facts, Judge, Server};
 use super::{Budget, Shape};
@@ -51,7 +52,7 @@ pub enum Step {
 #[derive(Clone)]
 pub struct World {
     shape: Shape,
-    state: State,
+    state: ClusterState,
     now: LogTime,
     facts: Facts,
     /// What each provider really holds.
@@ -123,7 +124,7 @@ impl World {
     pub fn new(shape: Shape, budget: Budget) -> Self {
         let mut world = Self {
             shape,
-            state: State::default(),
+            state: ClusterState::default(),
             now: LogTime(0),
             facts: Facts::default(),
             providers: vec![Default::default(); shape.providers],
@@ -135,7 +136,7 @@ impl World {
             .state
             .set_voters(AT, [(1, "a".parse().unwrap())].into());
         world.apply(Action::RaiseVersion(
-            quorate::core::ClusterVersion::proposed(),
+            quorate::rules::ClusterVersion::proposed(),
         ));
         let app = service_of(shape);
         world.apply(Action::ApplyService {
@@ -208,7 +209,7 @@ impl World {
             ..Report::default()
         };
         self.apply(Action::Reports(vec![report]));
-        self.state.forget_past();
+        self.state.reduce(State::forget_past);
     }
 
     fn report(&mut self, provider: usize, report: RecordReport) {
@@ -276,7 +277,7 @@ impl World {
     fn due(&self) -> Option<Intent> {
         let is_unsent = self.is_own_decision
             && !(0..self.providers.len()).any(|provider| self.is_sent(provider));
-        if is_unsent && let Some(withdrawal) = self.state.withdrawal(self.app()) {
+        if is_unsent && let Some(withdrawal) = self.state.planner(self.app()).withdrawal() {
             return Some(withdrawal);
         }
         self.state.due().pop()
@@ -423,7 +424,7 @@ impl World {
                 self.facts.is_frozen = self.app().frozen().is_some();
             }
         }
-        self.state.forget_past();
+        self.state.reduce(State::forget_past);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! What can happen next: the one ordinary event, and all that may disturb it.
 
-use quorate::core::{
+use quorate::rules::{
     Action, LeaseKind, NextMove, RuleOutcome, StepHold, StepReport, StepWait, Topic, millis,
 };
 
@@ -60,7 +60,7 @@ impl World {
             return Ok(Some(event));
         }
 
-        Ok(match self.state.next_move(app) {
+        Ok(match self.state.sequencer(app).next_move() {
             Some(NextMove::Wait(StepWait::Lease(left) | StepWait::LongerOutage { left, .. })) => {
                 Some(Event::Wait(millis(left)))
             }
@@ -154,7 +154,8 @@ impl World {
         let app = self.app();
         if let Some(intent) = self
             .state
-            .withdrawal(app)
+            .planner(app)
+            .withdrawal()
             .or_else(|| self.state.due().pop())
         {
             return Some(Action::Authorise(intent));
@@ -165,7 +166,7 @@ impl World {
         if let Some((service, revision)) = self.state.shortened_leases().pop() {
             return Some(Action::LeaseShortened { service, revision });
         }
-        let report = match self.state.next_move(app)? {
+        let report = match self.state.sequencer(app).next_move()? {
             NextMove::Run(step, _) if self.running.is_none() => StepReport::Started(step),
             NextMove::Proceed(_) => StepReport::Proceed,
             NextMove::Check(calls) => {

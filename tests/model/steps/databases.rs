@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate::core::{
+use quorate::rules::{
     ActionAnswer, ActionCall, LeaseKind, RegionName, RuleOutcome, ServerAnswer, ServerOrder,
 };
 

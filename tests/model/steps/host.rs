@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::core::{
+use quorate::rules::{
     Opening, RegionName, ServerOrder, Watchdog, WatchdogId, WatchdogMemory, WatchdogReport, millis,
 };
 

@@ -5,11 +5,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate::core::{
+use quorate::rules::{
     Action, ActionCall, Cause, InOutage, Intent, Intervention, LEASE, LeaseKind, NoLease,
-    Promotion, RegionName, Response, Rule, RuleOutcome, ServiceState, State, Step, StepName,
-    StepPhase, StepReport, millis,
+    Promotion, RegionName, Response, Rule, RuleOutcome, ServiceState, Step, StepName, StepPhase,
+    StepReport, millis,
 };
+use quorate::telling::ClusterState;
 
 use super::databases::Databases;
 
@@ -81,7 +82,7 @@ impl Judge {
     /// Takes an entry that `state` has just applied, at the real time `now`.
     pub fn take_entry(
         &mut self,
-        state: &State,
+        state: &ClusterState,
         action: &Action,
         response: &Response,
         now: u64,
@@ -174,7 +175,7 @@ impl Judge {
         Ok(())
     }
 
-    fn begin_fence(&mut self, state: &State, service: &ServiceState) -> Judgement {
+    fn begin_fence(&mut self, state: &ClusterState, service: &ServiceState) -> Judgement {
         self.is_fenced = true;
         let duty = self
             .pending

@@ -19,7 +19,7 @@ mod writes;
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
-use quorate::core::Promotion;
+use quorate::rules::Promotion;
 
 use crate::simulation::random::Random;
 use course::Trouble::{
@@ -58,7 +58,7 @@ fn fail(world: &World, why: &str) -> ! {
         world.path.len(),
         world.fence,
         world.path,
-        world.state.next_move(world.app())
+        world.state.sequencer(world.app()).next_move()
     )
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::core::fixtures::service;
-use quorate::core::{Gate, InOutage, Promotion, Service, Step, StepPhase, Work};
+use quorate::rules::{Gate, InOutage, Promotion, Service, Step, StepPhase, Work};
+use quorate::telling::fixtures::service;
 
 fn step(name: &str, phase: StepPhase, in_outage: InOutage) -> Step {
     Step {

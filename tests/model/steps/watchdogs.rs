@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate::core::{Epoch, LogTime, RegionName, ServiceState, WatchdogReport, millis};
+use quorate::rules::{Epoch, LogTime, RegionName, ServiceState, WatchdogReport, millis};
 
 use super::databases::Databases;
 use super::host::Host;

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use quorate::core::{
+use quorate::rules::{
     Action, ActionAnswer, ActionCall, Cause, ClusterVersion, Command, FencePause, Freeze,
     GateSample, Intent, Intervention, LeaseKind, LogTime, NameserverLine, NextMove, Outcome,
     Position, Promotion, Recent, RecordReport, RegionName, Report, Response, Rule, RuleOutcome,
     Run, Service, ServiceState, State, StepHold, StepReport, Upkeep, Warnings, WatchdogCertificate,
     millis,
 };
+use quorate::telling::ClusterState;
 
 use super::databases::{Databases, answer};
 use super::judge::{Judge, Judgement, require};
@@ -76,7 +77,7 @@ pub enum Event {
 
 #[derive(Clone)]
 pub struct World {
-    pub state: State,
+    pub state: ClusterState,
     pub regions: Vec<RegionName>,
     pub databases: Databases,
     pub fence: Fence,
@@ -114,7 +115,7 @@ impl World {
         let regions: Vec<_> = app.regions.iter().map(|it| it.name.clone()).collect();
         let mut databases = Databases::new(&regions);
         let mut world = Self {
-            state: State::default(),
+            state: ClusterState::default(),
             fence,
             watchdogs: Watchdogs::new(fence, &regions, &mut databases),
             has_endured: false,
@@ -253,7 +254,7 @@ impl World {
         }
         self.renew_leases(0);
         self.check_writes()?;
-        self.state.forget_history();
+        self.state.reduce(State::forget_history);
         self.check_databases()
     }
 
@@ -284,7 +285,7 @@ impl World {
             .check_status(&self.state, self.app(), &self.databases)?;
         self.note(is_alarmed, "the alarm says that nothing is written");
         self.situations
-            .extend(match self.state.step_hold(self.app()) {
+            .extend(match self.state.sequencer(self.app()).step_hold() {
                 Some(StepHold::BeforeFence { .. } | StepHold::Check { .. }) => {
                     Some("a switch is held before its fence")
                 }
@@ -392,7 +393,7 @@ impl World {
 
         let is_vouched = self.databases.writers().iter().any(|writer| {
             let mut members = self.app().roster().members_of(writer);
-            members.any(|member| self.clock.since(member.seen) >= quorate::core::LEASE)
+            members.any(|member| self.clock.since(member.seen) >= quorate::rules::LEASE)
                 && self
                     .watchdogs
                     .report(
@@ -447,7 +448,7 @@ impl World {
     }
 
     fn current_attempt(&self) -> Option<(ActionCall, u32)> {
-        let NextMove::Run(_, call) = self.state.next_move(self.app())? else {
+        let NextMove::Run(_, call) = self.state.sequencer(self.app()).next_move()? else {
             return None;
         };
         Some((*call, self.app().procedure()?.current()?.attempts))
@@ -514,7 +515,7 @@ impl World {
     }
 
     fn elect(&mut self) -> Judgement {
-        let hold = self.state.step_hold(self.app());
+        let hold = self.state.sequencer(self.app()).step_hold();
         self.abandon_step();
         self.late_entry = None;
         self.run_machines(PAUSE, false)?;
@@ -529,7 +530,7 @@ impl World {
             Some(StepHold::Approval { .. } | StepHold::Failed { .. })
         );
         require(
-            !must_last || self.state.step_hold(self.app()) == hold,
+            !must_last || self.state.sequencer(self.app()).step_hold() == hold,
             "17: an election ends an alarm",
         )
     }

@@ -1,6 +1,7 @@
 //! Invariants 25 and 26, and that a switch ends only after a commit. It judges by what clients could write.
 
-use quorate::core::{Epoch, LogTime, ServiceState, State, Topic};
+use quorate::rules::{Epoch, LogTime, ServiceState, Topic};
+use quorate::telling::ClusterState;
 
 use super::databases::Databases;
 use super::judge::{Judgement, require};
@@ -19,7 +20,7 @@ pub struct Writes {
     wrote_at: u64,
 }
 
-pub fn is_alarm_on(state: &State, app: &ServiceState) -> bool {
+pub fn is_alarm_on(state: &ClusterState, app: &ServiceState) -> bool {
     state
         .news()
         .contains_key(&Topic::NoWrites(app.config().name.clone()))
@@ -51,7 +52,7 @@ impl Writes {
     /// Returns whether the alarm is due.
     pub fn check_status(
         &self,
-        state: &State,
+        state: &ClusterState,
         app: &ServiceState,
         databases: &Databases,
     ) -> Result<bool, &'static str> {

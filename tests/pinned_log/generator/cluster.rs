@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::{
+use quorate_rules::{
     Action, Actor, ClusterVersion, Command, LogTime, Position, RegionName, Response, ServiceState,
-    State, Version,
+    Version,
 };
+use quorate_telling::ClusterState;
 
 use super::dice::Dice;
 use super::probes::{Health, Trouble};
@@ -103,7 +104,7 @@ impl Cluster {
         self.entries.last_mut().unwrap().snapshot = Some(self.machine.snapshot());
     }
 
-    pub fn state(&self) -> &State {
+    pub fn state(&self) -> &ClusterState {
         &self.machine.0
     }
 

@@ -1,6 +1,6 @@
 //! What the leader reports about records: its own writes, the answers of nameservers, and changes by others.
 
-use quorate_core::{
+use quorate_rules::{
     Action, Cause, Epoch, HighTtl, NameserverLine, OutsideChange, Progress, Record, RecordReport,
     ServiceState,
 };
@@ -145,7 +145,9 @@ pub fn change_outside(cluster: &mut Cluster) {
 
     let state = cluster.state();
     let intent = match (
-        state.answer_outside_change(&state.services()[name]),
+        state
+            .planner(&state.services()[name])
+            .answer_outside_change(),
         service.primary(),
     ) {
         (Some(Ok(intent)), _) => intent,

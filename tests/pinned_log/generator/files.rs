@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_core::{
+use quorate_rules::{
     Access, Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, Family, Gate, GateUnknown,
     GrpcCheck, Guard, GuardSource, HttpCheck, InOutage, Policy, Practice, Probe, Promotion, Quorum,
     Record, RecordType, RecordValue, Region, Service, Step, StepPhase, Table, Target, TcpCheck,

@@ -1,6 +1,6 @@
 //! One round of what a leader proposes. It leaves some of its work for later, so that other events come between.
 
-use quorate_core::{
+use quorate_rules::{
     Action, ActionAnswer, ArrivedHeartbeat, Cause, GateSample, GuardResult, Intent, Lag, LogTime,
     NextMove, NoticeChange, Placement, RegionName, Replica, ReplicationSample, RolloutChange,
     RuleOutcome, ServiceName, ServiceState, StepReport, StepStatus,
@@ -26,7 +26,7 @@ pub fn work(cluster: &mut Cluster) {
         measure_gates(cluster, service);
         measure_tables(cluster, service);
         measure_guards(cluster, service);
-        if let Some(intent) = cluster.state().withdrawal(service)
+        if let Some(intent) = cluster.state().planner(service).withdrawal()
             && dice.percent(70)
         {
             cluster.propose(Action::Authorise(intent));
@@ -222,7 +222,7 @@ fn next_step(cluster: &Cluster, name: &ServiceName) -> Option<Action> {
     let dice = &cluster.dice;
     let service = &cluster.state().services()[name];
     let procedure = service.procedure()?;
-    let report = match cluster.state().next_move(service)? {
+    let report = match cluster.state().sequencer(service).next_move()? {
         NextMove::Run(step, _) => {
             let run = procedure.current()?;
             if run.status == StepStatus::Running && dice.percent(95) {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_core::{
-    Action, ArrivedHeartbeat, CHANNELS_LIMIT, Cause, ENDPOINTS_LIMIT, Holder, Lag, LogTime,
-    NoticeChange, REVOCATIONS_LIMIT, RecordType, RecordValue, Replica, ReplicationSample, Topic,
+use quorate_rules::{
+    Action, ArrivedHeartbeat, Cause, ENDPOINTS_LIMIT, Holder, Lag, LogTime, NoticeChange,
+    REVOCATIONS_LIMIT, RecordType, RecordValue, Replica, ReplicationSample, Topic,
 };
+use quorate_telling::CHANNELS_LIMIT;
 
 use super::cluster::Cluster;
 use super::{files, mistakes, people, probes, scripts, watchdogs};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::{Action, AuditOutcome, Cause, Departure, Epoch, StepReport, Topic};
+use quorate_rules::{Action, AuditOutcome, Cause, Departure, Epoch, StepReport, Topic};
 
 use super::cluster::Cluster;
 use super::leader::{answer, intent};

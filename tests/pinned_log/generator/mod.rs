@@ -1,4 +1,4 @@
-//! Writes a log with the living core. It plays many random histories, and keeps the few that together reach the most.
+//! Writes a log with the living code. It plays many random histories, and keeps the few that together reach the most.
 
 mod cluster;
 mod delivery;
@@ -18,7 +18,7 @@ mod watchdogs;
 
 use std::collections::BTreeSet;
 
-use quorate_core::Version;
+use quorate_rules::Version;
 
 use self::cluster::Cluster;
 use self::dice::Dice;

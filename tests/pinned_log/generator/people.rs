@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::{
+use quorate_rules::{
     Action, AuditAction, AuditOutcome, Cause, Freeze, Holder, Intervention, MembershipChange,
     PREFLIGHT, RecordType, Region, Response, RolloutChange, RolloutPlan, Rule, Service,
     ServiceState, StepHold,
@@ -239,7 +239,8 @@ pub fn attend(cluster: &mut Cluster) {
     let file = service.config();
     match cluster
         .state()
-        .step_hold(&service)
+        .sequencer(&service)
+        .step_hold()
         .filter(|_| dice.percent(50))
     {
         Some(StepHold::Approval { .. }) => intervene_in(cluster, &service, Intervention::Approve),

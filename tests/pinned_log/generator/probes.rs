@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::{
+use quorate_rules::{
     Action, DnsOpinion, Endpoint, LoggedRun, Outcome, Recent, RecordChecks, Report, Run, SelfCheck,
     ServiceName, StoreMark, WarningKind,
 };

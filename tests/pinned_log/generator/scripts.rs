@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_core::{
+use quorate_rules::{
     Action, Cause, Epoch, InOutage, Intervention, Lag, Promotion, Recent, Replica,
     ReplicationSample, Response, RolloutChange, RolloutPlan, Service, ServiceName, Step, StepPhase,
     StepReport, Topic, Version, Work,

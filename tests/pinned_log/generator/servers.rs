@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_core::{Action, Cause, Departure, Service};
+use quorate_rules::{Action, Cause, Departure, Service};
 
 use super::cluster::Cluster;
 use super::scripts::{

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::{EndpointId, Outcome, Report, ReportedStreak, StreakEnd, Timing};
+use quorate_rules::{EndpointId, Outcome, Report, ReportedStreak, StreakEnd, Timing};
 
 use super::cluster::Cluster;
 

@@ -1,6 +1,6 @@
 //! Short histories in which a command comes at a bad moment. Its response looks common, so the choice of random histories can miss it.
 
-use quorate_core::{Action, Cause, Recent, RolloutChange, Rule, StepReport, Topic};
+use quorate_rules::{Action, Cause, Recent, RolloutChange, Rule, StepReport, Topic};
 
 use super::cluster::Cluster;
 use super::probes::Health;

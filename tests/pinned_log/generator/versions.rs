@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{
+use quorate_rules::{
     Action, Cause, Departure, Failback, InOutage, Intervention, NextMove, NoticeChange, Placement,
     Practice, Promotion, Refusal, Response, Rule, RuleOutcome, Service, StepPhase, Topic, Version,
 };
@@ -291,7 +291,10 @@ fn roll_out_to_degraded(version: Version) -> (Cluster, bool) {
 fn check_before_fence(version: Version) -> (Cluster, bool) {
     let mut cluster = at_rest_in(version, promoting(quick_file(), Promotion::Ask));
     authorise(&mut cluster, "us", manual());
-    let next = cluster.state().next_move(&cluster.any_service());
+    let next = cluster
+        .state()
+        .sequencer(&cluster.any_service())
+        .next_move();
     push_steps(&mut cluster);
     (cluster, matches!(next, Some(NextMove::Check(_))))
 }

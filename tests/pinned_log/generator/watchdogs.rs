@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{
+use quorate_rules::{
     Action, ActionAnswer, Cause, Epoch, FencePause, InOutage, Intervention, LogTime, NextMove,
     PREFLIGHT, RosterRevision, RuleOutcome, Service, ServiceName, ServiceState, Step, StepPhase,
     StepReport, StepStatus, TestCommit, Upkeep, WatchdogCertificate, WatchdogId, WatchdogReport,
@@ -202,7 +202,7 @@ pub fn run_steps(cluster: &mut Cluster, limit: usize, outcome: RuleOutcome) {
         let running = procedure
             .current()
             .filter(|run| run.status == StepStatus::Running);
-        let report = match (cluster.state().next_move(&service), running) {
+        let report = match (cluster.state().sequencer(&service).next_move(), running) {
             (Some(NextMove::Run(step, _)), Some(run)) => StepReport::Ended {
                 step,
                 attempt: run.attempts,

@@ -7,16 +7,17 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use quorate::aws::dynamodb::DynamoDb;
 use quorate::aws::{Access, Settings};
-use quorate::core::fixtures::{Cluster, service};
-use quorate::core::{
-    ActionAnswer, ActionCall, Command, Guard, GuardResult, NameserverLine, Outcome, Position,
-    Record, Region, Response, RrSet, Service, ServiceName, State,
-};
 use quorate::leader::{
     Actions, Guards, Leader, LeaderContext, LeadershipLost, Lease, Log, Nameservers, TermClocks,
 };
 use quorate::providers::config::{ProviderConfig, build};
+use quorate::rules::{
+    ActionAnswer, ActionCall, Command, Guard, GuardResult, NameserverLine, Outcome, Position,
+    Record, Region, Response, RrSet, Service, ServiceName,
+};
 use quorate::runtime::WallClock;
+use quorate::telling::ClusterState;
+use quorate::telling::fixtures::{Cluster, service};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -31,7 +32,7 @@ pub struct Alone {
 }
 
 impl Log for Alone {
-    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
+    fn with_state<R>(&self, read: impl FnOnce(&ClusterState) -> R) -> R {
         read(&self.cluster().state)
     }
 
@@ -77,7 +78,7 @@ impl Alone {
         }
         self.announce();
         let began = Instant::now();
-        let moved = |state: &State| {
+        let moved = |state: &ClusterState| {
             let serving = state
                 .services()
                 .values()

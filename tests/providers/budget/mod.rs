@@ -5,11 +5,11 @@ pub mod lead;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate::core::{RuleOutcome, Service};
 use quorate::providers::budget::{Budget, Plan};
 use quorate::providers::cloudflare::{Cloudflare, CloudflareConfig};
 use quorate::providers::route53::Route53Config;
 use quorate::providers::{Provider, Providers, Settings};
+use quorate::rules::{RuleOutcome, Service};
 use quorate::secret::Secret;
 use serde_json::json;
 use tokio::time::sleep;

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate::core::RecordType;
 use quorate::providers::ProviderError;
 use quorate::providers::azure::AzureConfig;
+use quorate::rules::RecordType;
 use serde_json::json;
 
 use super::{Account, SECRET, WWW, assert_has, build, complaints};

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate::core::{Record, RecordType};
 use quorate::providers::ProviderError;
 use quorate::providers::google::GoogleConfig;
+use quorate::rules::{Record, RecordType};
 use serde_json::json;
 
 use super::{Account, SECRET, WWW, assert_has, build, complaints};

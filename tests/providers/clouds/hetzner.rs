@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate::core::{Record, RecordType};
 use quorate::providers::hetzner::HetznerConfig;
+use quorate::rules::{Record, RecordType};
 use serde_json::json;
 use tokio::time::sleep;
 

@@ -16,9 +16,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::core::{Record, RuleOutcome};
 use quorate::providers::budget::Budget;
 use quorate::providers::{Provider, Settings};
+use quorate::rules::{Record, RuleOutcome};
 
 use super::contract::Handle;
 use super::over_http::Call;

@@ -1,9 +1,9 @@
 //! Every kind of name and record, in zones of any size.
 
 use futures::future::join_all;
-use quorate::core::Record;
-use quorate::core::RecordType::{A as V4, Aaaa, Cname};
 use quorate::providers::ProviderError;
+use quorate::rules::Record;
+use quorate::rules::RecordType::{A as V4, Aaaa, Cname};
 
 use super::{Account, WWW, assert_has, complaints};
 use crate::common::fake_http::{Call, Reply};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::Record;
+use quorate::rules::Record;
 
 use super::{Account, WWW, build};
 use crate::common::fault_proxy::FaultProxy;

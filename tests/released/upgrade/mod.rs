@@ -2,8 +2,9 @@
 
 mod killed;
 mod rolling;
-mod same_version;
+
 mod stage;
 mod stopped;
 mod unfinished;
+mod version_1;
 mod versions;

@@ -8,7 +8,7 @@ use super::unfinished::{ACTION, Unfinished};
 use crate::common::cluster::{SOON, quoratectl, run_quoratectl, until};
 use crate::common::fake_channels::{CHAT, FakeChannels, PAGER};
 
-const TAKE: &[&str] = &["cluster", "version", "--take", "--yes"];
+pub(super) const TAKE: &[&str] = &["cluster", "version", "--take", "--yes"];
 const HOLD: &[&str] = &["cluster", "version", "--hold", "--reason", "the sale"];
 
 pub(super) fn go_back(stage: &mut Stage, id: u64) {
@@ -31,7 +31,7 @@ pub(super) fn fail_over_during(stage: &mut Stage, change: fn(&mut Stage, u64), i
     stage.cluster.check_hashes();
 }
 
-fn change_all(stage: &mut Stage, change: fn(&mut Stage, u64)) {
+pub(super) fn change_all(stage: &mut Stage, change: fn(&mut Stage, u64)) {
     for id in leader_last(stage) {
         change(stage, id);
         wait_until_all_are_well(stage);
@@ -185,7 +185,10 @@ async fn the_new_version_keeps_evidence_and_unfinished_work_and_ends_the_way_bac
     let node = stage.cluster.node(follower);
     until("the earlier release stops", SOON, || node.ended());
     // It reads the whole log first, and may meet a new kind of entry before it applies the version.
-    let advice = ["install Quorate 0.3.0", "use the release that wrote it"];
+    let advice = [
+        concat!("install Quorate ", env!("CARGO_PKG_VERSION")),
+        "use the release that wrote it",
+    ];
     let log = node.log();
     assert!(advice.iter().any(|it| log.contains(it)), "{log}");
     stage.install(follower);

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use quorate::core::LeaseKind;
 use quorate::proto::v1 as pb;
 use quorate::proto::v1::lease_service_client::LeaseServiceClient;
+use quorate::rules::LeaseKind;
 use tokio::task::spawn_local;
 
 use super::seen::{Lease, News};

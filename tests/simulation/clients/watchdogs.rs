@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures::future::{join_all, select_ok};
-use quorate::core::{NoPromise, Watchdog, WatchdogReport, millis};
 use quorate::proto::v1 as pb;
 use quorate::proto::v1::lease_service_client::LeaseServiceClient;
+use quorate::rules::{NoPromise, Watchdog, WatchdogReport, millis};
 use quorate::watchdog::messages::{read_briefing, write_report};
 use tonic::{Code, Status};
 

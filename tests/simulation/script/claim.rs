@@ -4,7 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context, Error, Result, bail, ensure};
-use quorate::core::{Cause, Topic};
+use quorate::rules::Cause;
+use quorate::telling::NoticeTopic;
 
 use super::{Action, App, Provider, Region, Seconds, Servers};
 
@@ -82,9 +83,9 @@ enum Form {
 
 fn topic(word: &str) -> Result<String> {
     ensure!(
-        Topic::WORDS.contains(&word),
+        NoticeTopic::words().contains(&word),
         "`{word}` is none of the topics {}",
-        Topic::WORDS.join(", ")
+        NoticeTopic::words().join(", ")
     );
     Ok(word.to_owned())
 }

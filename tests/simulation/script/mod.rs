@@ -13,7 +13,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context, Error, Result, bail, ensure};
-use quorate::core::Sabotage;
+use quorate::rules::Sabotage;
 
 pub use self::claim::Claim;
 pub use self::events::{Command, Deed, Fault};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::{ActionAnswer, ActionCall, RegionName, RuleOutcome};
+use quorate::rules::{ActionAnswer, ActionCall, RegionName, RuleOutcome};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate::core::{DnsReply, DnsRound, RecordType, RecordValue, WatchedDns};
+use quorate::rules::{DnsReply, DnsRound, RecordType, RecordValue, WatchedDns};
 
 use super::World;
 use crate::simulation::script::file::answered_address;

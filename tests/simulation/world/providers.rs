@@ -5,11 +5,11 @@ use std::fmt;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::Record;
 use quorate::providers::budget::{Budget, Limit};
 use quorate::providers::{
     self, ConditionalWrite, Finding, Grade, ProviderError, Reading, Receipt, Result, subject,
 };
+use quorate::rules::Record;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::{
-    DnsRound, Fence, NameserverLine, Record, RecordType, RecordValue, RrSet, WatchedDns,
-};
 use quorate::leader::{NameserverReply, Nameservers};
 use quorate::providers::{FenceReading, Reading};
+use quorate::rules::{
+    DnsRound, Fence, NameserverLine, Record, RecordType, RecordValue, RrSet, WatchedDns,
+};
 use tokio::time::sleep;
 
 use super::SharedWorld;

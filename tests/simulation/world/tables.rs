@@ -8,7 +8,7 @@ use quorate::aws::AwsError;
 use quorate::aws::dynamodb::{
     Description, Heartbeat, HeartbeatKey, KeySchema, KeyType, ReplicaLine, Tables,
 };
-use quorate::core::Table;
+use quorate::rules::Table;
 use tokio::time::sleep;
 
 use super::{SharedWorld, World};

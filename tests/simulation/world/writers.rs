@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate::core::ServerOrder;
+use quorate::rules::ServerOrder;
 
 use super::actions::name_of;
 use super::faults::Faults;

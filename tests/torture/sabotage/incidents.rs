@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate::core::Sabotage;
+use quorate::rules::Sabotage;
 
 use super::detects_broken;
 use crate::torture::clients::Observer;

@@ -6,7 +6,7 @@ mod incidents;
 use std::{sync::Arc, time::Duration};
 
 use nix::sys::signal::Signal;
-use quorate::core::Sabotage;
+use quorate::rules::Sabotage;
 use tokio::runtime::Handle;
 
 use crate::common::netns::Cut;

@@ -11,7 +11,7 @@ use super::{Meter, description, ticks};
 use crate::AwsError;
 use crate::dynamodb::client::ITEM_TIMEOUT;
 use crate::dynamodb::{Heartbeat, HeartbeatKey};
-use quorate_core::{LogTime, Table};
+use quorate_rules::{LogTime, Table};
 
 /// How often a table that needs no heartbeats is asked whether that is still so.
 const CONSISTENCY_INTERVAL: Duration = Duration::from_mins(1);

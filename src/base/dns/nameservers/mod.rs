@@ -27,7 +27,7 @@ use self::searches::Searches;
 use super::stagger::first_success;
 use super::wildcard;
 use super::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
-use quorate_core::{DomainName, ProviderName, Record, RecordValue, RrSet};
+use quorate_rules::{DomainName, ProviderName, Record, RecordValue, RrSet};
 
 /// How long one nameserver may take, UDP and TCP together.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::dns::stagger::first_success;
 use crate::dns::wire::{self, LookupResult, ServerAddress};
-use quorate_core::{DomainName, Record, RecordType, RrSet};
+use quorate_rules::{DomainName, Record, RecordType, RrSet};
 
 /// Resolvers, or a zone's own nameserver.
 #[derive(Debug, Clone)]

@@ -11,7 +11,7 @@ use super::{
     keep_usable_families, look_up,
 };
 use crate::dns::wire::{self, LookupResult, ServerAddress, UnusableAnswer};
-use quorate_core::{DnsReply, DnsRound, DomainName, RecordType, RecordValue, WatchedDns};
+use quorate_rules::{DnsReply, DnsRound, DomainName, RecordType, RecordValue, WatchedDns};
 
 impl NameserverClient {
     /// Asks each nameserver once for each name and type.

@@ -5,7 +5,7 @@ use hickory_proto::rr::{Record as WireRecord, rdata};
 use tokio::net::{TcpListener, UdpSocket};
 
 use super::*;
-use quorate_core::RecordType;
+use quorate_rules::RecordType;
 
 const NEW: [u8; 4] = [192, 0, 2, 1];
 const OLD: [u8; 4] = [192, 0, 2, 2];

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{ConditionalWrite, FenceReading, ProviderError, Result};
-use quorate_core::{DomainName, Member, Part, Record, RecordValue, RrSet, excerpt};
+use quorate_rules::{DomainName, Member, Part, Record, RecordValue, RrSet, excerpt};
 
 /// The prefix of a value that names a fallback which is no default pool.
 const FALLBACK: &str = "fallback:";
@@ -494,7 +494,7 @@ fn with_fence(description: &str, fence: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::{Epoch, Fence};
+    use quorate_rules::{Epoch, Fence};
 
     #[test]
     fn a_new_fence_replaces_the_old_one_and_nothing_else() {

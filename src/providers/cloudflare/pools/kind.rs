@@ -9,7 +9,7 @@ use crate::kind::{PolicyOptions, require_pools};
 use crate::{Grant, Kind, Provider, Settings};
 use quorate_base::secret::Environment;
 use quorate_base::settings::Table;
-use quorate_core::Record;
+use quorate_rules::Record;
 
 pub const KIND: Kind = Kind {
     name: "cloudflare-pools",

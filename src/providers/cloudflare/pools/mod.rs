@@ -54,7 +54,7 @@ use crate::{
 use balancer::{Balancer, Pool, Pools};
 pub(crate) use kind::KIND;
 pub use permissions::policy;
-use quorate_core::{
+use quorate_rules::{
     DomainName, Member, Record, RecordType, RecordValue, RegionName, RrSet, excerpt,
 };
 

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::super::permissions::{IMPOSSIBLE_ID, token_finding, token_policy, unproven};
 use super::{BalancerState, CallError, CallKind, CloudflarePools, no_balancer};
 use crate::{Finding, Grant, subject};
-use quorate_core::{Record, RegionName, RrSet, excerpt};
+use quorate_rules::{Record, RegionName, RrSet, excerpt};
 
 /// The subject of the finding on the account's pools.
 const POOLS: &str = "pools";

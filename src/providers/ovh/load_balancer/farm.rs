@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::farm_name::{FarmName, Ids, Weights};
 use crate::{ProviderError, Reading, Result};
-use quorate_core::{DomainName, Member, Part, Record, RecordType, RecordValue, RrSet, excerpt};
+use quorate_rules::{DomainName, Member, Part, Record, RecordType, RecordValue, RrSet, excerpt};
 
 /// How the API addresses a farm. The record's zone is the load balancer. Its name, such as `http-12345`, is the farm's
 /// kind and id.

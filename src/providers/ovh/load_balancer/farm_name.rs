@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::FenceReading;
-use quorate_core::{Epoch, FENCE_LABEL, Fence};
+use quorate_rules::{Epoch, FENCE_LABEL, Fence};
 
 pub(super) type Ids = BTreeSet<u64>;
 /// The weights that a rollout gives to servers. Empty: people choose them.

@@ -51,7 +51,7 @@ use farm::{Farm, FarmDetails, FarmPath, PendingChanges, Server, Task, TaskStatus
 use farm_name::{FarmName, FenceNote, Ids, StartedSwitch, Weights};
 pub(super) use permissions::{calls, iam_actions};
 use quorate_base::dns::backoff::Backoff;
-use quorate_core::{ClusterId, DomainName, Epoch, Fence, Record, RecordValue, Sabotage, excerpt};
+use quorate_rules::{ClusterId, DomainName, Epoch, Fence, Record, RecordValue, Sabotage, excerpt};
 
 /// The most servers that are read: more than any farm that fails over has.
 const SERVERS_LIMIT: usize = 100;

@@ -7,7 +7,7 @@ use super::super::permissions::{Rule, quoted, unknown_to_us};
 use super::farm::FarmPath;
 use super::{describe_pending, is_ours};
 use crate::{Finding, ProviderError, subject};
-use quorate_core::{Record, RegionName, RrSet};
+use quorate_rules::{Record, RegionName, RrSet};
 
 /// The subject of the finding on changes that others have staged.
 const STAGED: &str = "staged";
@@ -171,7 +171,7 @@ fn may_switch(rules: &[Rule], record: &Record) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_core::{RecordType, RuleOutcome};
+    use quorate_rules::{RecordType, RuleOutcome};
 
     fn record() -> Record {
         Record {

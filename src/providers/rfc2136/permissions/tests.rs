@@ -1,7 +1,7 @@
 //! Tests without a real server.
 
 use super::*;
-use quorate_core::RecordType;
+use quorate_rules::RecordType;
 
 fn record(name: &str, rtype: RecordType) -> Record {
     Record {
@@ -61,7 +61,7 @@ fn a_permission_check_has_a_prerequisite_and_deletes_single_values_only() {
 
 #[test]
 fn clocks_may_differ_as_far_as_tsig_allows() {
-    use quorate_core::RuleOutcome::{Fail, Pass};
+    use quorate_rules::RuleOutcome::{Fail, Pass};
     for (seconds_ahead, outcome, hint) in [
         (0, Pass, false),
         (-12, Pass, false),
@@ -144,7 +144,7 @@ async fn findings_at_server(codes: [ResponseCode; 2], mut signed: usize) -> Vec<
 #[tokio::test]
 async fn only_a_signed_nxrrset_beside_a_refused_control_passes() {
     use ResponseCode::{FormErr, NXDomain, NXRRSet, NoError, NotImp, Refused, ServFail, YXRRSet};
-    use quorate_core::RuleOutcome::{Fail, Pass, Unknown};
+    use quorate_rules::RuleOutcome::{Fail, Pass, Unknown};
     const ALL: usize = usize::MAX;
 
     for (codes, signed, outcome, words) in [

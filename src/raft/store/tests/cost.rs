@@ -8,10 +8,10 @@ use prost::Message;
 use crate::store::format::{self, NO_HASH};
 use crate::types::{Entry, LoggedCommand, log_id};
 use crate::wire;
-use quorate_core::{
+use quorate_probe::ReportTracker;
+use quorate_rules::{
     Action, Check, Command, Endpoint, EndpointId, LogTime, Observation, Probe, Target, TcpCheck,
 };
-use quorate_probe::ReportTracker;
 
 const ENDPOINTS: u32 = 1_000;
 /// The longest record, in bytes, for a report of one site.

@@ -3,6 +3,7 @@
 use std::os::unix::fs::FileExt;
 
 use super::*;
+use crate::rules_only::RULES_ONLY;
 use crate::state_machine::StateMachine;
 
 /// A closed store with eight entries and a vote.
@@ -230,7 +231,7 @@ async fn a_missing_or_cut_file_is_refused() {
 async fn a_damaged_or_lost_snapshot_is_refused() {
     use openraft::{RaftSnapshotBuilder, storage::RaftStateMachine};
     let dir = filled().await;
-    let mut state_machine = StateMachine::open(dir.path(), None).unwrap();
+    let mut state_machine = StateMachine::open(dir.path(), None, RULES_ONLY).unwrap();
     let applied: Vec<io::Result<_>> = (0..6).map(|i| Ok((entry(1, i, 0), None))).collect();
     state_machine
         .apply(futures::stream::iter(applied))
@@ -239,17 +240,17 @@ async fn a_damaged_or_lost_snapshot_is_refused() {
     let hash = state_machine.hash();
     let mut builder = state_machine.get_snapshot_builder().await;
     let built = builder.build_snapshot().await.unwrap();
-    let reopened = StateMachine::open(dir.path(), Some(log_id(1, 5))).unwrap();
+    let reopened = StateMachine::open(dir.path(), Some(log_id(1, 5)), RULES_ONLY).unwrap();
     assert_eq!(reopened.hash(), hash);
     let file = dir.path().join("snapshot");
     assert!(
-        StateMachine::open(dir.path(), Some(log_id(1, 6))).is_err(),
+        StateMachine::open(dir.path(), Some(log_id(1, 6)), RULES_ONLY).is_err(),
         "it ends before the log begins"
     );
     let length = fs::metadata(&file).unwrap().len();
     for at in 0..length {
         flip(&file, at, 2);
-        let refused = StateMachine::open(dir.path(), None).map(drop);
+        let refused = StateMachine::open(dir.path(), None, RULES_ONLY).map(drop);
         assert!(
             matches!(refused, Err(OpenError::Corrupt { .. })),
             "byte {at}"
@@ -263,8 +264,8 @@ async fn a_damaged_or_lost_snapshot_is_refused() {
     }
     fs::remove_file(&file).unwrap();
     assert!(
-        StateMachine::open(dir.path(), Some(log_id(1, 5))).is_err(),
+        StateMachine::open(dir.path(), Some(log_id(1, 5)), RULES_ONLY).is_err(),
         "purged, and no snapshot"
     );
-    StateMachine::open(dir.path(), None).unwrap();
+    StateMachine::open(dir.path(), None, RULES_ONLY).unwrap();
 }

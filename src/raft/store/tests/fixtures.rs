@@ -4,9 +4,10 @@ use openraft::storage::RaftLogStorage;
 
 use super::{damage::copy, *};
 use crate::Member;
+use crate::rules_only::RULES_ONLY;
 use crate::state_machine::StateMachine;
 use crate::types::Membership;
-use quorate_core::Site;
+use quorate_rules::Site;
 
 fn fixture() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/store-v1")
@@ -68,7 +69,7 @@ async fn a_store_of_version_1_reads_back() {
         Some(Vote::new_committed(1, 1))
     );
     assert_eq!(store.read_committed().await.unwrap(), Some(log_id(1, 9)));
-    let state_machine = StateMachine::open(scratch.path(), store.purged()).unwrap();
+    let state_machine = StateMachine::open(scratch.path(), store.purged(), RULES_ONLY).unwrap();
     let (last, hash) = state_machine.hash();
     assert_eq!(last, Some(log_id(1, 7)));
     assert_eq!(

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::{fixtures::earlier_store, *};
+use crate::rules_only::RULES_ONLY;
 use crate::store::format::{Kind, write_frame_of_version};
 use crate::{Backup, OpenedStore};
 use quorate_stored::upgrade::FORMAT;
@@ -13,7 +14,7 @@ fn stored_format(dir: &Path) -> u32 {
 
 #[track_caller]
 fn assert_newer(dir: &Path, file: &str) {
-    let error = OpenedStore::open(dir)
+    let error = OpenedStore::open(dir, RULES_ONLY)
         .map(drop)
         .expect_err("the store is refused");
     assert!(
@@ -38,14 +39,14 @@ fn an_interrupted_upgrade_begins_again() {
         &snapshot[..10],
     )
     .unwrap();
-    drop(OpenedStore::open(dir.path()).unwrap());
+    drop(OpenedStore::open(dir.path(), RULES_ONLY).unwrap());
     assert_eq!(
         stored_format(dir.path()),
         1,
         "the earlier release can still open it"
     );
 
-    let mut store = OpenedStore::open(dir.path()).unwrap();
+    let mut store = OpenedStore::open(dir.path(), RULES_ONLY).unwrap();
     store
         .upgrade
         .take()
@@ -57,7 +58,10 @@ fn an_interrupted_upgrade_begins_again() {
 
     assert_eq!(stored_format(dir.path()), FORMAT);
     assert!(
-        OpenedStore::open(dir.path()).unwrap().upgrade.is_none(),
+        OpenedStore::open(dir.path(), RULES_ONLY)
+            .unwrap()
+            .upgrade
+            .is_none(),
         "the copy is never replaced again"
     );
     assert!(!dir.path().join("format-1.partial").exists());
@@ -76,7 +80,9 @@ fn an_interrupted_upgrade_begins_again() {
 fn a_store_that_cannot_be_copied_stays_as_it_is() {
     let dir = earlier_store();
     fs::write(dir.path().join("format-1.partial"), "a file is in the way").unwrap();
-    let error = OpenedStore::open(dir.path()).map(drop).unwrap_err();
+    let error = OpenedStore::open(dir.path(), RULES_ONLY)
+        .map(drop)
+        .unwrap_err();
     assert!(matches!(error, OpenError::Upgrade { .. }), "{error:?}");
     assert_eq!(stored_format(dir.path()), 1);
 }
@@ -128,11 +134,10 @@ async fn an_entry_of_an_unknown_kind_is_newer() {
 
 #[test]
 fn a_backup_of_a_later_version_is_newer() {
-    let error = Backup::decode(&write_frame_of_version(
-        Kind::Backup,
-        FORMAT + 1,
-        b"anything",
-    ))
+    let error = Backup::decode(
+        &write_frame_of_version(Kind::Backup, FORMAT + 1, b"anything"),
+        RULES_ONLY,
+    )
     .map(drop)
     .unwrap_err();
     assert!(error.to_string().contains("newer"), "{error}");

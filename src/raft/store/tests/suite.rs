@@ -4,6 +4,7 @@ use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 
 use super::*;
+use crate::rules_only::RULES_ONLY;
 use crate::state_machine::StateMachine;
 
 /// The suite needs default members.
@@ -21,7 +22,10 @@ struct Builder;
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, TestStore> for Builder {
     async fn build(&self) -> Result<(TestStore, LogStore, StateMachine), StorageError<TypeConfig>> {
         let dir = TestStore::new();
-        let (log, state_machine) = (dir.open(), StateMachine::open(dir.path(), None).unwrap());
+        let (log, state_machine) = (
+            dir.open(),
+            StateMachine::open(dir.path(), None, RULES_ONLY).unwrap(),
+        );
         Ok((dir, log, state_machine))
     }
 }

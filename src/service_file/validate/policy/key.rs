@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::validate::fields::Written;
 use crate::validate::findings::{Findings, word};
 use quorate_base::problem::Path;
-use quorate_core::{Policy, Region, Service};
+use quorate_rules::{Policy, Region, Service};
 
 /// All that Quorate knows of one key of `[policy]`.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::key::{Fallback, Need, PolicyKey, Values};
 use super::rules::{self, DAY, MAX_FALL, MAX_SITES};
-use quorate_core::{
+use quorate_rules::{
     DriftPolicy, Failback, GateUnknown, LEASE, PUBLICATION_LIMIT, Policy, Promotion, Quorum,
     human_duration, join,
 };

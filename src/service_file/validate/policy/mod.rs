@@ -8,7 +8,7 @@ use self::key::{Need, Reader, path_of};
 use self::keys::POLICY_KEYS;
 use super::fields::PolicyDraft;
 use super::findings::Findings;
-use quorate_core::{Policy, Region, Service};
+use quorate_rules::{Policy, Region, Service};
 
 /// Applies the defaults. `None` if there is a problem.
 pub(super) fn validate(

@@ -6,7 +6,7 @@ use super::key::{Need, Reader, path_of};
 use crate::validate::fields::{MAX_WINDOWS, Written};
 use crate::validate::findings::Findings;
 use quorate_base::problem::Path;
-use quorate_core::{
+use quorate_rules::{
     NOTATIONS, Policy, Practice, Promotion, Quorum, Window, clip, file_duration, leave_time,
 };
 

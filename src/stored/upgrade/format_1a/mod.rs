@@ -1,7 +1,7 @@
 //! Format 1a: what release 3003dda stored, and the rules by which it applied its log.
 //!
 //! This module is frozen. Its nodes have acted on the results of their entries, so the rest of such a log must give the same
-//! results here, down to the bytes of the state, whatever `core` has become. Do not mend a rule here, even a wrong one. Do not
+//! results here, down to the bytes of the state, whatever `rules` has become. Do not mend a rule here, even a wrong one. Do not
 //! reword a text either: this format stores its texts, and seals them with its switches.
 //!
 //! It is that release's `core` without everything that only a leader or a person needs, and without what is the same in

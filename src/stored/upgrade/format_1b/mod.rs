@@ -1,7 +1,7 @@
 //! Format 1b: what release 7eae42b stored, and the rules by which it applied its log.
 //!
 //! This module is frozen. Its nodes have acted on the results of their entries, so the rest of such a log must give the same
-//! results here, down to the bytes of the state, whatever `core` has become. Do not mend a rule here, even a wrong one.
+//! results here, down to the bytes of the state, whatever `rules` has become. Do not mend a rule here, even a wrong one.
 //!
 //! It is that release's `core` without everything that only a leader or a person needs. `format_1a` uses the parts that were
 //! the same in its release.
@@ -50,4 +50,4 @@ pub use self::switch::*;
 pub use self::text::*;
 pub use self::verdict::*;
 pub use self::window::*;
-pub use quorate_core::{NodeId, Position, Site};
+pub use quorate_rules::{NodeId, Position, Site};

@@ -1,4 +1,4 @@
-//! Format 1b, frozen: why the state is as it is. `core` has the words for people.
+//! Format 1b, frozen: why the state is as it is. `rules` has the words for people.
 
 use std::time::Duration;
 

@@ -120,7 +120,7 @@ fn each_entry_has_the_result_that_the_release_gave_it() {
     );
 }
 
-/// The heads of a state of either format, once it is converted to the types of `core`.
+/// The heads of a state of either format, once it is converted to the types of `rules`.
 pub fn converted_heads(state: &impl Serialize) -> Vec<Option<Hash>> {
     let converted = EarlierState::decode(&cbor::encode(state))
         .unwrap()
@@ -129,7 +129,7 @@ pub fn converted_heads(state: &impl Serialize) -> Vec<Option<Hash>> {
     converted
         .services()
         .values()
-        .map(quorate_core::ServiceState::head)
+        .map(quorate_rules::ServiceState::head)
         .collect()
 }
 

@@ -1,4 +1,4 @@
-//! From format 1b to format 2, which has the types of `core`.
+//! From format 1b to format 2, which has the types of `rules`.
 //!
 //! Most fields are the same, so a value passes through its CBOR. `service` converts the others. Switches need more too: their
 //! hashes are known outside the cluster, and must not change.
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{UpgradeError, cbor, format_1b};
-use quorate_core::{Command, Inherited, LogTime, Rule, RuleOutcome, RuleResult, State, Switch};
+use quorate_rules::{Command, Inherited, LogTime, Rule, RuleOutcome, RuleResult, State, Switch};
 
 /// Converts a state. Its switches still need [`inherit`].
 pub(super) fn state(earlier: &format_1b::State) -> Result<State, UpgradeError> {
@@ -91,8 +91,8 @@ fn retired_rules(switch: &Value) -> Vec<RuleResult<String>> {
         .collect()
 }
 
-/// serde drops a field that it does not know, and fills in one that has a default. So a field that `core` renames could lose
-/// its value without an error. When `core` changes on purpose, convert the field above, and expect the difference here.
+/// serde drops a field that it does not know, and fills in one that has a default. So a field that `rules` renames could lose
+/// its value without an error. When `rules` changes on purpose, convert the field above, and expect the difference here.
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -100,7 +100,12 @@ mod tests {
 
     /// The CBOR of a state without some fields of its services.
     fn without(state: &impl Serialize, fields: &[&str]) -> ciborium::Value {
-        let mut value = cbor::decode("state", &cbor::encode(state)).unwrap();
+        let mut value: ciborium::Value = cbor::decode("state", &cbor::encode(state)).unwrap();
+        // `EarlierState::notices` hands them on as they are.
+        value
+            .as_map_mut()
+            .unwrap()
+            .retain(|(key, _)| key.as_text() != Some("notices"));
         for service in services(&mut value) {
             let is_kept = |key: &ciborium::Value| !fields.contains(&key.as_text().unwrap());
             service

@@ -4,7 +4,7 @@ use ciborium::{Value, cbor};
 use serde::{Deserialize, Serialize};
 
 use crate::upgrade::UpgradeError;
-use quorate_core::{
+use quorate_rules::{
     Cause, LEASE, OutsideChange, Placement, Progress, RegionName, Sentence, Service, Share, Switch,
 };
 

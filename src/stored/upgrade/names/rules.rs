@@ -4,7 +4,7 @@
 
 use tracing::warn;
 
-use quorate_core::Rule;
+use quorate_rules::Rule;
 
 /// Each rule, and the one that does its work today.
 const OUTDATED_RULES: [(&str, Option<Rule>); 5] = [

@@ -1,4 +1,0 @@
-//! How cluster version 0 chooses regions and addresses. Its logs must replay as they were written, so nothing here may change.
-
-mod addresses;
-mod regions;

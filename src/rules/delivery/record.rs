@@ -1,0 +1,310 @@
+//! One record on its way to the decision in effect.
+//!
+//! ```text
+//! Unsent ◀──▶ Pending ──▶ Held ◀──▶ Answered
+//!                ▲──────────┴───────────┘ a new decision
+//! ```
+
+use serde::{Deserialize, Serialize};
+
+use crate::decision::evidence::NameserverLine;
+use crate::decision::placement::Placement;
+use crate::delivery::high_ttl::HighTtl;
+use crate::model::names::{Epoch, LogTime, RegionName};
+use crate::model::record::Record;
+
+/// What the leader found out about a record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RecordReport {
+    /// The record cannot be read or written.
+    Failed { why: String },
+    /// No write of this decision can have reached the provider. None is sent before [`Self::Sending`] is committed.
+    Unsent,
+    /// A write is about to be sent after all.
+    Sending,
+    /// The provider holds the decision.
+    Held {
+        /// What the provider answered to the write, for the evidence.
+        receipt: String,
+    },
+    /// The provider held the decision, and somebody else changed the record.
+    Changed(OutsideChange),
+    /// What the nameservers answer. Empty if there are none to ask.
+    Answers(Vec<NameserverLine>),
+    /// The fence is this cluster's, with a later epoch than the log knows. The nodes may have returned to an older snapshot.
+    FenceAhead(Epoch),
+    /// The TTL came back higher than it was written; `None` once it does not. From version 1 on.
+    HighTtl(Option<HighTtl>),
+}
+
+/// What a person or another program made of a record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutsideChange {
+    /// In words.
+    pub what: String,
+    /// The region whose values it has. For a dead region, former values count too.
+    pub region: Option<RegionName>,
+    /// Whether the values are those of no region. Only a person may overwrite them.
+    pub is_foreign: bool,
+}
+
+/// How far a record has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Progress {
+    /// Certainly no write was sent.
+    Unsent,
+    /// A write may be under way, or applied already.
+    Pending,
+    /// The provider holds the decision.
+    Held,
+    /// Every nameserver answers it.
+    Answered,
+}
+
+/// What is known of one record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordDelivery {
+    record: Record,
+    progress: Progress,
+    /// The last decision that the provider was seen to hold.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    held: Option<(Epoch, Placement)>,
+    /// The regions of later, superseded decisions whose writes may have been applied. The newest is first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    under_way: Vec<RegionName>,
+    /// The regions that the provider held before, and that a nameserver may still answer. The newest is first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    lingering: Vec<RegionName>,
+    /// The last usable answer of each nameserver, or why it gave none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    answers: Vec<NameserverLine>,
+    /// Since when the nameservers have not answered the decision in effect. A new decision does not restart it, so an alarm stays on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    behind_since: Option<LogTime>,
+    /// Why the last attempt failed. It outlasts a decision too: a provider that is down stays down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    change: Option<OutsideChange>,
+    /// The dead region to which it was reset when Quorate last corrected that, and when.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored: Option<(RegionName, LogTime)>,
+    /// The epoch of its fence, if that was later than the decision in effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    fence_ahead: Option<Epoch>,
+    /// It outlasts a decision, because the next write most likely gets the same TTL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    high_ttl: Option<HighTtl>,
+}
+
+impl RecordDelivery {
+    /// A record that Quorate has not written yet.
+    pub(crate) fn new(record: &Record) -> Self {
+        Self {
+            record: record.clone(),
+            progress: Progress::Unsent,
+            held: None,
+            under_way: vec![],
+            lingering: vec![],
+            answers: vec![],
+            behind_since: None,
+            error: None,
+            change: None,
+            restored: None,
+            fence_ahead: None,
+            high_ttl: None,
+        }
+    }
+
+    /// Sets out for a new decision. `before` is the one that it replaces, and `record` may have another TTL.
+    pub(crate) fn begin(&mut self, record: &Record, before: Option<&Placement>, now: LogTime) {
+        if let Some(before) = before
+            && self.progress == Progress::Pending
+        {
+            put_first(&mut self.under_way, before.regions());
+        }
+        self.record = record.clone();
+        self.progress = Progress::Pending;
+        self.answers.clear();
+        self.behind_since.get_or_insert(now);
+    }
+
+    pub(crate) fn fence_ahead(&self) -> Option<Epoch> {
+        self.fence_ahead
+    }
+
+    /// Whether somebody has set it to this region.
+    pub fn is_set_to(&self, region: &RegionName) -> bool {
+        self.change
+            .as_ref()
+            .is_some_and(|change| change.region.as_ref() == Some(region))
+    }
+
+    pub(crate) fn note_restored(&mut self, region: &RegionName, now: LogTime) {
+        self.restored = Some((region.clone(), now));
+    }
+
+    pub(crate) fn was_restored_since(&self, region: &RegionName, since: LogTime) -> bool {
+        self.restored
+            .as_ref()
+            .is_some_and(|(from, at)| from == region && *at >= since)
+    }
+
+    /// Has the nameservers asked once more.
+    pub(crate) fn doubt_answers(&mut self, now: LogTime) {
+        if self.progress == Progress::Answered {
+            self.progress = Progress::Held;
+            self.answers.clear();
+            self.behind_since = Some(now);
+        }
+    }
+
+    pub(crate) fn mark_unsent(&mut self) {
+        if self.progress == Progress::Pending {
+            self.progress = Progress::Unsent;
+        }
+    }
+
+    /// Takes a report about the decision of `epoch`, which is in effect.
+    pub(crate) fn take(
+        &mut self,
+        report: &RecordReport,
+        epoch: Epoch,
+        placement: &Placement,
+        now: LogTime,
+    ) {
+        match report {
+            RecordReport::Failed { why } => self.error = Some(why.clone()),
+            RecordReport::Unsent => self.mark_unsent(),
+            RecordReport::Sending => self.progress = self.progress.max(Progress::Pending),
+            RecordReport::Held { .. } => self.hold(epoch, placement),
+            RecordReport::Changed(change) => {
+                self.error = None;
+                self.change = Some(change.clone());
+            }
+            RecordReport::Answers(lines) => self.take_answers(lines, now),
+            RecordReport::FenceAhead(epoch) => self.fence_ahead = Some(*epoch),
+            RecordReport::HighTtl(ttl) => self.high_ttl.clone_from(ttl),
+        }
+    }
+
+    pub(crate) fn hold(&mut self, epoch: Epoch, placement: &Placement) {
+        self.error = None;
+        self.change = None;
+        self.fence_ahead = None;
+        if self.is_held() {
+            return;
+        }
+        self.progress = Progress::Held;
+        if let Some((_, before)) = self.held.replace((epoch, placement.clone())) {
+            put_first(&mut self.lingering, before.regions());
+        }
+        put_first(&mut self.lingering, self.under_way.iter());
+        self.under_way.clear();
+    }
+
+    fn take_answers(&mut self, lines: &[NameserverLine], now: LogTime) {
+        // A lost packet does not take back what a nameserver has answered.
+        let is_contradicted = lines.iter().any(NameserverLine::contradicts);
+        if !self.is_held() || self.progress == Progress::Answered && !is_contradicted {
+            return;
+        }
+
+        // For the same reason, silence keeps the server's last line. So its changing errors are not logged either.
+        let best = |line: &NameserverLine| {
+            let last = self.answers.iter().find(|last| last.server == line.server);
+            match last {
+                Some(last) if line.is_silent() => last.clone(),
+                _ => line.clone(),
+            }
+        };
+        self.answers = lines.iter().map(best).collect();
+
+        if self.answers.iter().all(|line| line.agrees) {
+            self.finish();
+        } else {
+            self.progress = Progress::Held;
+            self.behind_since.get_or_insert(now);
+        }
+    }
+
+    pub(crate) fn finish(&mut self) {
+        self.progress = Progress::Answered;
+        self.lingering.clear();
+        self.behind_since = None;
+    }
+
+    pub fn record(&self) -> &Record {
+        &self.record
+    }
+
+    pub fn progress(&self) -> Progress {
+        self.progress
+    }
+
+    /// Whether the provider was seen to hold the decision in effect.
+    pub fn is_held(&self) -> bool {
+        self.progress >= Progress::Held
+    }
+
+    /// The epoch of the last decision that the provider was seen to hold.
+    pub fn held_epoch(&self) -> Option<Epoch> {
+        self.held.as_ref().map(|(epoch, _)| *epoch)
+    }
+
+    /// Where the provider sent traffic when the record was last read; `None` if that is not known.
+    pub fn held_placement(&self) -> Option<Placement> {
+        match &self.change {
+            Some(change) => change.region.as_ref().map(Placement::whole),
+            None => self.held.as_ref().map(|(_, placement)| placement.clone()),
+        }
+    }
+
+    pub fn answers(&self) -> &[NameserverLine] {
+        &self.answers
+    }
+
+    /// Why the record cannot be read or written.
+    pub fn error(&self) -> Option<&str> {
+        self.error.as_deref()
+    }
+
+    pub fn change(&self) -> Option<&OutsideChange> {
+        self.change.as_ref()
+    }
+
+    pub fn high_ttl(&self) -> Option<&HighTtl> {
+        self.high_ttl.as_ref()
+    }
+
+    pub(crate) fn behind_since(&self) -> Option<LogTime> {
+        self.behind_since
+    }
+
+    pub(crate) fn regions_under_way(&self) -> impl Iterator<Item = &RegionName> {
+        self.under_way.iter()
+    }
+
+    /// Every region that users may get from this record, the nearest in time first.
+    pub fn regions(&self) -> impl Iterator<Item = &RegionName> {
+        let held = self
+            .held
+            .iter()
+            .flat_map(|(_, placement)| placement.regions());
+        held.chain(&self.under_way).chain(&self.lingering)
+    }
+
+    /// Forgets the regions that the service no longer has.
+    pub(crate) fn keep_regions(&mut self, exists: impl Fn(&RegionName) -> bool) {
+        self.under_way.retain(&exists);
+        self.lingering.retain(&exists);
+    }
+}
+
+/// Moves regions to the front of a list that has each region once.
+fn put_first<'r>(list: &mut Vec<RegionName>, regions: impl Iterator<Item = &'r RegionName>) {
+    let mut first: Vec<RegionName> = regions.cloned().collect();
+    list.retain(|region| !first.contains(region));
+    first.append(list);
+    *list = first;
+}

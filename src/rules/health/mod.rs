@@ -1,0 +1,19 @@
+//! What the sites observe together.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `observed`, `endpoints`, `proof` | `Health`: the probes, their runs, and at which sites their failures count |
+//! | `electorate` | `Electorate`: whose opinion counts now |
+//! | `counting`, `addresses`, `database`, `degradation`, `votes` | `ServiceHealth`: the counts for one service, and their evidence |
+//! | `outages` | `Outages`: when regions and servers were dead |
+
+pub(crate) mod addresses;
+pub(crate) mod counting;
+pub(crate) mod database;
+pub(crate) mod degradation;
+pub(crate) mod electorate;
+pub(crate) mod endpoints;
+pub(crate) mod observed;
+pub(crate) mod outages;
+pub(crate) mod proof;
+pub(crate) mod votes;

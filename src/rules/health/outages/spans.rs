@@ -1,0 +1,105 @@
+//! A set of times, in the ms of [`Moment`](crate::Moment).
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+/// The end of a span that goes on.
+pub const ENDLESS: u64 = u64::MAX;
+
+/// They neither overlap nor touch, and the oldest is first.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spans(Vec<(u64, u64)>);
+
+impl Spans {
+    pub const EMPTY: Self = Self(vec![]);
+
+    pub fn iter(&self) -> impl Iterator<Item = Range<u64>> {
+        self.0.iter().map(|(from, until)| *from..*until)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn last(&self) -> Option<Range<u64>> {
+        self.0.last().map(|(from, until)| *from..*until)
+    }
+
+    /// When the span began that has no end yet.
+    pub fn open_since(&self) -> Option<u64> {
+        Some(self.last().filter(|last| last.end == ENDLESS)?.start)
+    }
+
+    pub fn contains(&self, at: u64) -> bool {
+        self.iter().any(|span| span.contains(&at))
+    }
+
+    pub fn meets(&self, other: &Range<u64>) -> bool {
+        self.iter()
+            .any(|span| span.start < other.end && other.start < span.end)
+    }
+
+    pub fn insert(&mut self, mut span: Range<u64>) {
+        if span.is_empty() {
+            return;
+        }
+        // Most spans come in order.
+        if self.0.last().is_none_or(|(_, until)| *until < span.start) {
+            self.0.push((span.start, span.end));
+            return;
+        }
+        self.0.retain(|(from, until)| {
+            let is_apart = *until < span.start || span.end < *from;
+            if !is_apart {
+                span = span.start.min(*from)..span.end.max(*until);
+            }
+            is_apart
+        });
+        let place = self.0.partition_point(|(from, _)| *from < span.start);
+        self.0.insert(place, (span.start, span.end));
+    }
+
+    pub fn add(&mut self, other: &Self) {
+        other.iter().for_each(|span| self.insert(span));
+    }
+
+    #[must_use]
+    pub fn intersection(&self, other: &Self) -> Self {
+        let common = |own: Range<u64>| {
+            other
+                .iter()
+                .map(move |span| span.start.max(own.start)..span.end.min(own.end))
+        };
+        self.iter().flat_map(common).collect()
+    }
+
+    /// The part from `at` on.
+    #[must_use]
+    pub fn since(&self, at: u64) -> Self {
+        self.iter()
+            .map(|span| span.start.max(at)..span.end)
+            .collect()
+    }
+
+    /// Drops all times from `at` on.
+    pub fn end_at(&mut self, at: u64) {
+        self.0.retain_mut(|(from, until)| {
+            *until = at.min(*until);
+            from < until
+        });
+    }
+
+    /// Drops the spans that ended before `oldest`.
+    pub fn forget_before(&mut self, oldest: u64) {
+        self.0.retain(|(_, until)| *until >= oldest);
+    }
+}
+
+impl FromIterator<Range<u64>> for Spans {
+    fn from_iter<I: IntoIterator<Item = Range<u64>>>(all: I) -> Self {
+        let mut spans = Self::default();
+        all.into_iter().for_each(|span| spans.insert(span));
+        spans
+    }
+}

@@ -1,0 +1,202 @@
+//! The cluster version: which rules all nodes apply.
+//!
+//! During an upgrade, nodes of two releases apply the same log, and their states must stay equal (invariant 8). So a release
+//! applies every earlier version exactly as it was released, and its own only after the log has raised the version.
+//!
+//! # How to change a rule
+//!
+//! * The first change after a release adds a version, and makes it [`Version::NEWEST`]. Later changes of that release share it.
+//! * What only the leader chooses needs no version, as long as `apply` accepts the proposal in every version.
+//! * Servers are chosen in `apply`, so that a choice is never outdated. Another choice of servers therefore needs a version.
+//! * Another result of `apply` is one named branch, such as `Version::places_targets`. If `history verify` judges that result, it asks
+//!   [`RulesVersion::cluster_version`] of the switch.
+//! * Nobody proposes a new command or field before the cluster has its version. A new field is not encoded while it is empty.
+//! * A change that is too deep for this needs a new format (module `upgrade`).
+//!
+//! Findings, notices and incidents are no rules, and need no version: see the crate `telling`.
+//!
+//! `tests/pinned_log` fails if an entry of a released version gets another result.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::sabotage::Sabotage;
+
+/// The number of a cluster version.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Version(pub u32);
+
+impl Version {
+    /// The rules of Quorate 0.2.0.
+    pub const V0: Self = Self(0);
+    /// The rules of Quorate 0.3.0.
+    pub const V1: Self = Self(1);
+    /// The same rules, with a hash that leaves the telling out.
+    pub const V2: Self = Self(2);
+    /// The rules of this release.
+    pub const NEWEST: Self = Self::V2;
+    /// The rules of a later release, as tests play it.
+    pub const OF_TESTS: Self = Self(Self::NEWEST.0 + 1);
+
+    /// The newest version that this program can apply.
+    pub fn known() -> Self {
+        if Sabotage::LastRelease.active() {
+            Self::V0
+        } else if Sabotage::NextRelease.active() {
+            Self::OF_TESTS
+        } else {
+            Self::NEWEST
+        }
+    }
+}
+
+/// All that differs between versions.
+impl Version {
+    /// Whether regions and servers are placed by the rules of `placement`, and not by those of `placement::v0`.
+    pub fn places_targets(self) -> bool {
+        self >= Self::V1
+    }
+
+    /// Whether the cluster lists watchdogs, checks before a fence, and asks for test commits.
+    pub fn watches_writers(self) -> bool {
+        self >= Self::V1
+    }
+
+    /// Whether the log dates the heartbeats of earlier leaders. Before that, each leader does it as far as it can.
+    pub fn dates_heartbeats(self) -> bool {
+        self >= Self::V1
+    }
+
+    /// Whether nodes date their failures, and earlier TTLs are remembered.
+    pub fn dates_outages(self) -> bool {
+        self >= Self::V1 && !Sabotage::UndatedOutages.active()
+    }
+
+    /// Whether the log can say that a TTL came back higher than it was written.
+    pub fn logs_high_ttls(self) -> bool {
+        self >= Self::V1
+    }
+
+    /// Whether notices have keys, outlast a restore, and can be about any kind of finding.
+    pub fn has_keyed_notices(self) -> bool {
+        self >= Self::V1
+    }
+
+    /// Whether the rule `drift` refuses a switch that would run none of its steps.
+    pub(crate) fn refuses_skipped_steps(self) -> bool {
+        self >= Self::V1
+    }
+
+    /// Whether a new proof of a probe counts only the verdicts of its service again, and not all.
+    pub(crate) fn counts_proofs_alone(self) -> bool {
+        self >= Self::V1
+    }
+
+    /// Whether ended switches are packed in snapshots, and digested in hashes.
+    pub(crate) fn packs_history(self) -> bool {
+        self >= Self::V1
+    }
+
+    /// Whether the hash that nodes compare covers notices and incidents too, as it does in Quorate 0.2.0 and 0.3.0.
+    pub fn hashes_telling(self) -> bool {
+        self < Self::V2
+    }
+
+    /// Tests need one rule that differs in the next release.
+    pub(crate) fn counts_flapping(self) -> bool {
+        !cfg!(feature = "testing") || self < Self::OF_TESTS
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The version that the cluster agreed on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterVersion {
+    pub number: Version,
+    /// A release of Quorate that knows it. Empty for version 0, which no entry has raised.
+    pub release: String,
+}
+
+/// The cluster has a version that this program does not know.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the cluster applies rules that this program does not know: install Quorate {0}, and start this node again"
+)]
+pub struct UnknownVersion(String);
+
+impl ClusterVersion {
+    /// What a leader with this program proposes.
+    pub fn proposed() -> Self {
+        let number = Version::known();
+        // Messages name it as the oldest release that can be a member.
+        let release = match number {
+            Version::V1 => "0.3.0",
+            _ => env!("CARGO_PKG_VERSION"),
+        };
+        Self {
+            number,
+            release: release.to_owned(),
+        }
+    }
+
+    /// The release from which on programs can be members.
+    pub fn oldest_release(&self) -> &str {
+        if self.number == Version::V0 {
+            "0.2.0"
+        } else {
+            &self.release
+        }
+    }
+
+    /// Whether this program can apply it.
+    ///
+    /// # Errors
+    /// Which release can.
+    pub fn check(&self) -> Result<(), UnknownVersion> {
+        if self.number <= Version::known() {
+            Ok(())
+        } else {
+            Err(UnknownVersion(self.release.clone()))
+        }
+    }
+}
+
+/// The rules that decided a switch, as evidence numbers them. Cluster version 0 has the number of its format, 2.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RulesVersion(u64);
+
+impl RulesVersion {
+    const OF_V0: Self = Self(2);
+
+    /// `None` if this program does not know these rules.
+    pub fn cluster_version(self) -> Option<Version> {
+        let number = self.0.checked_sub(Self::OF_V0.0)?;
+        let version = Version(number.try_into().ok()?);
+        (version <= Version::known()).then_some(version)
+    }
+
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it so")]
+    pub(crate) fn is_of_v0(&self) -> bool {
+        *self == Self::OF_V0
+    }
+}
+
+impl Default for RulesVersion {
+    fn default() -> Self {
+        Self::OF_V0
+    }
+}
+
+impl From<Version> for RulesVersion {
+    fn from(version: Version) -> Self {
+        Self(Self::OF_V0.0 + u64::from(version.0))
+    }
+}

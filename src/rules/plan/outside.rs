@@ -1,0 +1,125 @@
+//! What to do about a record that was changed outside Quorate, by a person or by a program such as Terraform.
+
+use crate::decision::cause::Cause;
+use crate::decision::rules::Rule;
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::Intent;
+use crate::model::names::{RegionName, ServiceName};
+use crate::plan::due::Planner;
+use crate::reports::verdict::Verdict;
+use crate::sabotage::Sabotage;
+
+/// Why Quorate neither follows nor corrects a change, so that a person must decide.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LeftToPerson {
+    #[error(
+        "{dead} is down, and the record was changed to it again after Quorate had corrected that: find out what changes it, then \
+         run `quoratectl switch start {service} --to {active}`"
+    )]
+    ResetAgain {
+        service: ServiceName,
+        dead: RegionName,
+        active: RegionName,
+    },
+    #[error("rule `{rule}` blocks it: {detail}")]
+    Blocked { rule: Rule, detail: Sentence },
+    #[error("only a part of the service's records was changed")]
+    Partial,
+    #[error("it is not known whether {0} is up")]
+    Undecided(RegionName),
+    #[error(
+        "Quorate does not follow that, because a switch of this service has steps: `quoratectl switch start {service} --to {active}` writes the record again, and `--to {answered}` runs the steps"
+    )]
+    HasSteps {
+        service: ServiceName,
+        active: RegionName,
+        answered: RegionName,
+    },
+    #[error("a switch runs its steps, and writes the record after them")]
+    Pending,
+}
+
+impl<'a> Planner<'a> {
+    /// The decision that answers what others made of the records. `None` if no record was changed to another region.
+    ///
+    /// A change to a live region is a person's decision: that region becomes the active one. A record that was reset to a region that
+    /// is down is written again, once an outage: a program may reset it each time. A leader asks right after it has read a record,
+    /// because an older reading may be outdated.
+    pub fn answer_outside_change(&self) -> Option<Result<Intent, LeftToPerson>> {
+        let service = self.service;
+        let active = service.primary()?;
+        let answered = self.regions_set_by_others();
+        let first = *answered.first()?;
+        if service.pending().is_some() {
+            return Some(Err(LeftToPerson::Pending));
+        }
+
+        let is_dead = |region: &&RegionName| {
+            service.verdict(region) == Verdict::Down
+                || !service.dropped_in(region).is_empty()
+                || service.config().region(region).is_none()
+        };
+        let dead = answered.iter().copied().filter(is_dead);
+        if let Some(dead) = dead.min_by_key(|dead| service.was_restored(dead)) {
+            return Some(self.restoration(dead, active));
+        }
+
+        // The regions that somebody took out of a set would join again at once.
+        if service.config().is_active_active() {
+            return None;
+        }
+        if service.config().has_steps() {
+            return Some(Err(LeftToPerson::HasSteps {
+                service: service.config().name.clone(),
+                active: active.clone(),
+                answered: first.clone(),
+            }));
+        }
+        let is_whole = answered.len() == service.config().records.len()
+            && answered.iter().all(|region| *region == first);
+        Some(match service.verdict(first) {
+            Verdict::Up if is_whole => Ok(service.next_intent(first, Cause::Outside)),
+            Verdict::Up => Err(LeftToPerson::Partial),
+            Verdict::Down | Verdict::Undecided => Err(LeftToPerson::Undecided(first.clone())),
+        })
+    }
+
+    fn restoration(&self, dead: &RegionName, active: &RegionName) -> Result<Intent, LeftToPerson> {
+        let service = self.service;
+        if service.was_restored(dead) || Sabotage::KeepResets.active() {
+            return Err(LeftToPerson::ResetAgain {
+                service: service.config().name.clone(),
+                dead: dead.clone(),
+                active: active.clone(),
+            });
+        }
+        let changed_to = dead.clone();
+        let intent = service.next_intent(active, Cause::Restore { changed_to });
+        match self.checks.blocking_rule(&intent) {
+            None => Ok(intent),
+            Some(result) => Err(LeftToPerson::Blocked {
+                rule: result.rule,
+                detail: result.detail,
+            }),
+        }
+    }
+
+    /// The region of each record that held the decision in effect, and that somebody has changed to another placement.
+    fn regions_set_by_others(&self) -> Vec<&'a RegionName> {
+        let service = self.service;
+        // Who gives all traffic back to the active region ends the rollout.
+        let is_other_placement = |region: &&RegionName| {
+            service.primary() != Some(*region)
+                || !service.dropped_in(region).is_empty()
+                || service.share().is_some() && service.verdict(region) == Verdict::Up
+        };
+        let held = service
+            .delivery
+            .records()
+            .iter()
+            .filter(|record| record.is_held());
+        held.filter_map(|record| record.change()?.region.as_ref())
+            .filter(is_other_placement)
+            .collect()
+    }
+}

@@ -1,0 +1,163 @@
+//! What can come next in a switch with steps.
+
+use std::time::Duration;
+
+use crate::decision::preflight::PREFLIGHT;
+use crate::decision::procedure::StepStatus;
+use crate::decision::rules::{Rule, RuleResult};
+use crate::decision::sentence::Sentence;
+use crate::model::action::ActionCall;
+use crate::model::names::{RegionName, ServiceName, StepName};
+use crate::model::text::human_duration;
+use crate::plan::steps::commits::NoWrites;
+use crate::service::watchdogs::clearance::WriterObstacle;
+
+/// For this long, a rule that holds a prepared switch may be the effect of an election.
+pub(crate) const ELECTION_DOUBT: Duration = Duration::from_secs(10);
+
+/// How long a watchdog may take to confirm a switch, beside the time of its promises.
+pub(super) const WATCHDOG_PATIENCE: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NextMove {
+    /// The leader logs the start, runs the action, and logs the end.
+    Run(StepName, Box<ActionCall>),
+    /// The leader runs these checks, and logs their answers.
+    Check(Vec<(StepName, ActionCall)>),
+    /// The state needs only an entry for it.
+    Proceed(Advance),
+    /// It goes on by itself.
+    Wait(StepWait),
+    /// It needs a person, so an alarm is on.
+    Hold(StepHold),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Advance {
+    Release,
+    BeginLeaseWait,
+    /// Ends the current step without an action.
+    EndStep(StepStatus, Box<Sentence>),
+    TakeEffect,
+    /// The new primary has taken a write.
+    AcceptCommit,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum StepWait {
+    #[error("the outage must last {} longer; `quoratectl switch approve {service}` goes on now", human_duration(*.left))]
+    LongerOutage {
+        service: ServiceName,
+        left: Duration,
+    },
+    #[error("it waits for rule `{}`: {}", .0.rule, .0.detail)]
+    Rule(Box<RuleResult>),
+    #[error("the old lease ends in {}", human_duration(*.0))]
+    Lease(Duration),
+    #[error("the last steps wait until DNS answers")]
+    Delivery,
+    #[error("it waits to hear from the watchdog of {0}")]
+    Sign(RegionName),
+    #[error("the promotion waits, because {0}")]
+    Watchdog(WriterObstacle),
+    #[error("it waits for a test commit in {0}")]
+    Commit(RegionName),
+}
+
+/// Its words have no running time, except those of a rule.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum StepHold {
+    #[error(
+        "the switch to {to} waits for approval: `quoratectl switch approve {service}`, or `quoratectl switch abort {service}`"
+    )]
+    Approval {
+        service: ServiceName,
+        to: RegionName,
+    },
+    #[error(
+        "rule `{}` holds the switch to {to}: {}; {}",
+        .result.rule,
+        .result.detail,
+        way_on(.service, .to, .result.rule, .successor.as_ref())
+    )]
+    Rule {
+        service: ServiceName,
+        to: RegionName,
+        result: Box<RuleResult>,
+        /// Where the switch leads that will replace this one if nothing changes.
+        successor: Option<RegionName>,
+    },
+    #[error(
+        "step `{step}` has failed: {why}; `quoratectl switch retry {service}` runs it again, and `quoratectl switch skip {service} {step} --reason …` goes on without it"
+    )]
+    Failed {
+        service: ServiceName,
+        step: StepName,
+        why: String,
+    },
+    #[error(
+        "nothing is fenced yet, because {why}; the switch goes on once that is mended, and `quoratectl switch abort {service}` calls it off"
+    )]
+    BeforeFence {
+        service: ServiceName,
+        why: WriterObstacle,
+    },
+    #[error(
+        "nothing is fenced, because the check of step `{step}` fails: {why}; `quoratectl switch retry {service}` checks again, `quoratectl switch abort {service}` calls the switch off, and `quoratectl switch skip {service} {PREFLIGHT} --reason …` takes the risk"
+    )]
+    Check {
+        service: ServiceName,
+        step: StepName,
+        why: String,
+    },
+    #[error(
+        "the promotion waits, because {why}; if you are sure that {from} takes no writes, `quoratectl switch skip {service} {step} --reason …` goes on"
+    )]
+    BeforePromotion {
+        service: ServiceName,
+        step: StepName,
+        from: RegionName,
+        why: WriterObstacle,
+    },
+    #[error("traffic has moved, but {why}; see `quoratectl watchdog list {service}`")]
+    NoCommit { service: ServiceName, why: NoWrites },
+}
+
+impl StepHold {
+    /// Whether another switch will replace the held one if nothing changes.
+    pub fn has_successor(&self) -> bool {
+        matches!(self, Self::Rule { successor, .. } if successor.is_some())
+    }
+}
+
+/// Nobody should override a rule while a switch that needs no override is coming.
+fn way_on(
+    service: &ServiceName,
+    to: &RegionName,
+    rule: Rule,
+    successor: Option<&RegionName>,
+) -> String {
+    match successor {
+        Some(region) => format!("if that lasts, a new switch to {region} replaces it"),
+        None => {
+            format!("to go on, `quoratectl switch start {service} --to {to} --override {rule}`")
+        }
+    }
+}
+
+impl NextMove {
+    /// For people.
+    pub fn describe(&self) -> String {
+        match self {
+            Self::Run(step, call) => format!("step `{step}` runs, in the phase {}", call.phase),
+            Self::Check(_) => "the steps are checked before the fence".to_owned(),
+            Self::Proceed(_) => "it is about to go on".to_owned(),
+            Self::Wait(wait) => wait.to_string(),
+            Self::Hold(hold) => hold.to_string(),
+        }
+    }
+
+    pub(crate) fn end_step(status: StepStatus, why: Sentence) -> Self {
+        Self::Proceed(Advance::EndStep(status, Box::new(why)))
+    }
+}

@@ -1,0 +1,256 @@
+//! What comes next in a switch with steps.
+
+use std::time::Duration;
+
+use crate::checks::switch::Checks;
+use crate::decision::cause::{Author, Cause};
+use crate::decision::procedure::{Procedure, StepRun, StepStatus};
+use crate::decision::rules::Rule;
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::Switch;
+use crate::model::action::{ActionCall, RuleOutcome};
+use crate::model::names::{LogTime, StepName};
+use crate::model::step::{InOutage, Promotion, StepPhase, Work};
+use crate::plan::moves::Moves;
+use crate::plan::steps::commits::COMMIT_TTL;
+use crate::plan::steps::moves::{
+    Advance, ELECTION_DOUBT, NextMove, StepHold, StepWait, WATCHDOG_PATIENCE,
+};
+use crate::service::grants::LeaseKind;
+use crate::service::state::ServiceState;
+use crate::writer::lease::with_margin;
+
+/// What comes next in the steps of one service.
+#[derive(Debug, Clone, Copy)]
+pub struct Sequencer<'a> {
+    pub(super) service: &'a ServiceState,
+    pub(super) checks: Checks<'a>,
+}
+
+impl<'a> Sequencer<'a> {
+    pub(crate) fn new(checks: Checks<'a>) -> Self {
+        Self {
+            service: checks.service,
+            checks,
+        }
+    }
+
+    pub(super) fn moves(&self) -> Moves<'a> {
+        Moves::new(self.checks)
+    }
+
+    /// When `promote_after` is over, if it applies to this automatic switch.
+    pub(crate) fn end_of_promotion_delay(
+        &self,
+        switch: &Switch,
+        procedure: &Procedure,
+    ) -> Option<LogTime> {
+        let Promotion::Automatic { after } = self.service.config().policy.promotion else {
+            return None;
+        };
+        let since = self
+            .service
+            .down_since(&procedure.from)
+            .unwrap_or(switch.authorised.at);
+        (!procedure.is_planned && procedure.approval.is_none()).then(|| since.after(after))
+    }
+
+    /// `None` if no step is left.
+    pub fn next_move(&self) -> Option<NextMove> {
+        let procedure = self.service.procedure()?;
+        let current = procedure.current();
+        let is_past = |phase| current.is_none_or(|run| run.step.phase > phase);
+
+        if let Some(pending) = self.service.pending() {
+            if procedure.released.is_none() && is_past(StepPhase::Prepare) {
+                let obstacle = self
+                    .missing_consent(pending, procedure)
+                    .or_else(|| self.outdated_rule(pending, procedure))
+                    .or_else(|| self.move_before_fence(&pending.cause, procedure));
+                return Some(obstacle.unwrap_or(NextMove::Proceed(Advance::Release)));
+            }
+            if is_past(StepPhase::Promote) {
+                return Some(NextMove::Proceed(Advance::TakeEffect));
+            }
+        }
+        match current {
+            Some(run) => Some(self.move_of_step(procedure, run)),
+            None => procedure
+                .awaits_commit
+                .then(|| self.move_of_commit(procedure)),
+        }
+    }
+
+    fn move_of_commit(&self, procedure: &Procedure) -> NextMove {
+        let service = self.service;
+        let roster = &service.roster;
+        if roster.has_committed_since(procedure.epoch) || !roster.covers(&procedure.to) {
+            return NextMove::Proceed(Advance::AcceptCommit);
+        }
+        let has_had_lease = service
+            .lease_wait(LeaseKind::Writer, self.checks.now.before(COMMIT_TTL))
+            .is_zero();
+        if has_had_lease {
+            NextMove::Hold(StepHold::NoCommit {
+                service: service.config().name.clone(),
+                why: self.why_no_commit(),
+            })
+        } else {
+            NextMove::Wait(StepWait::Commit(procedure.to.clone()))
+        }
+    }
+
+    /// Why the steps need a person.
+    pub fn step_hold(&self) -> Option<StepHold> {
+        match self.next_move()? {
+            NextMove::Hold(hold) => Some(hold),
+            NextMove::Run(..) | NextMove::Check(_) | NextMove::Proceed(_) | NextMove::Wait(_) => {
+                None
+            }
+        }
+    }
+
+    /// What the policy wants before a step that cannot be undone.
+    fn missing_consent(&self, switch: &Switch, procedure: &Procedure) -> Option<NextMove> {
+        if !procedure.moves_writer()
+            || procedure.approval.is_some()
+            || matches!(switch.cause, Cause::Abort { .. })
+        {
+            return None;
+        }
+        let name = self.service.config().name.clone();
+        let is_persons = switch.cause.powers().author == Author::Person;
+        match self.service.config().policy.promotion {
+            Promotion::Ask | Promotion::Automatic { .. } if is_persons => None,
+            Promotion::Ask | Promotion::AlwaysAsk => Some(NextMove::Hold(StepHold::Approval {
+                service: name,
+                to: switch.to.clone(),
+            })),
+            Promotion::Automatic { .. } => {
+                let end = self.end_of_promotion_delay(switch, procedure)?;
+                let left = end.since(self.checks.now);
+                (!left.is_zero()).then_some(NextMove::Wait(StepWait::LongerOutage {
+                    service: name,
+                    left,
+                }))
+            }
+        }
+    }
+
+    /// Preparing and approving may take hours, so verdicts and gates must still allow the switch.
+    fn outdated_rule(&self, switch: &Switch, procedure: &Procedure) -> Option<NextMove> {
+        let result = Box::new(self.checks.objections(switch).next()?);
+        let ready_since = procedure.last_progress(switch.authorised.at);
+        let is_about_reports = result.outcome == RuleOutcome::Unknown
+            || matches!(
+                result.rule,
+                Rule::ActiveDown | Rule::ActiveDegraded | Rule::CandidateUp | Rule::CandidateClean
+            );
+        Some(
+            if is_about_reports && self.checks.now.since(ready_since) < ELECTION_DOUBT {
+                NextMove::Wait(StepWait::Rule(result))
+            } else {
+                NextMove::Hold(StepHold::Rule {
+                    service: self.service.config().name.clone(),
+                    to: switch.to.clone(),
+                    result,
+                    successor: self.moves().alternative(|_| true).map(|intent| intent.to),
+                })
+            },
+        )
+    }
+
+    fn move_of_step(&self, procedure: &Procedure, run: &StepRun) -> NextMove {
+        let service = self.service;
+        let step = &run.step;
+        if run.status == StepStatus::Failed {
+            return NextMove::Hold(StepHold::Failed {
+                service: service.config().name.clone(),
+                step: step.name.clone(),
+                why: run
+                    .detail
+                    .as_ref()
+                    .map(ToString::to_string)
+                    .unwrap_or_default(),
+            });
+        }
+        if !procedure.is_planned && step.in_outage == InOutage::Skip {
+            return NextMove::end_step(StepStatus::Skipped, Sentence::SkippedInOutage);
+        }
+        if step.phase == StepPhase::After && run.attempts == 0 && service.is_moving(self.checks.now)
+        {
+            return NextMove::Wait(StepWait::Delivery);
+        }
+
+        match &step.work {
+            Work::LeaseWait { .. } if run.status == StepStatus::Waiting => {
+                NextMove::Proceed(Advance::BeginLeaseWait)
+            }
+            Work::LeaseWait { unless } => {
+                match self.move_of_lease_wait(procedure, unless.as_ref()) {
+                    done @ NextMove::Proceed(Advance::EndStep(StepStatus::Done, _)) => self
+                        .wait_for_watchdogs(procedure, &step.name)
+                        .unwrap_or(done),
+                    other => other,
+                }
+            }
+            Work::Action { action, timeout } => {
+                let call = ActionCall {
+                    action: action.clone(),
+                    is_run: true,
+                    service: service.config().name.clone(),
+                    phase: step.phase.word(),
+                    step: step.name.to_string(),
+                    from: procedure.from.clone(),
+                    to: procedure.to.clone(),
+                    epoch: procedure.epoch,
+                    cause: procedure.cause.clone(),
+                    is_planned: procedure.is_planned,
+                    timeout: *timeout,
+                };
+                NextMove::Run(step.name.clone(), Box::new(call))
+            }
+        }
+    }
+
+    /// Promises and a pause outlast the lease. No step spares this wait.
+    fn wait_for_watchdogs(&self, procedure: &Procedure, step: &StepName) -> Option<NextMove> {
+        let service = self.service;
+        let why = service.obstacle_to_promotion(&procedure.from, &procedure.to, procedure.epoch)?;
+        let released = procedure.released.map_or(self.checks.now, |stamp| stamp.at);
+        let patience = with_margin(service.longest_lease(released)) + WATCHDOG_PATIENCE;
+        Some(if self.checks.now.since(released) < patience {
+            NextMove::Wait(StepWait::Watchdog(why))
+        } else {
+            NextMove::Hold(StepHold::BeforePromotion {
+                service: service.config().name.clone(),
+                step: step.clone(),
+                from: procedure.from.clone(),
+                why,
+            })
+        })
+    }
+
+    fn move_of_lease_wait(&self, procedure: &Procedure, unless: Option<&StepName>) -> NextMove {
+        let service = self.service;
+        let from = &procedure.from;
+        let fence = unless.filter(|fence| procedure.has_done(fence));
+        // The fence says nothing about the leases of a third region.
+        if let Some(fence) = fence
+            && service
+                .leases
+                .writer()
+                .is_some_and(|it| it.waits_only_for(from))
+        {
+            return NextMove::end_step(StepStatus::Done, Sentence::SparedBy(fence.clone()));
+        }
+        let released = procedure.released.map_or(self.checks.now, |stamp| stamp.at);
+        if fence.is_none() && !service.had_watchdog(from, released) {
+            return NextMove::end_step(StepStatus::Failed, Sentence::NoWatchdog(from.clone()));
+        }
+        match service.lease_wait(LeaseKind::Writer, self.checks.now) {
+            Duration::ZERO => NextMove::end_step(StepStatus::Done, Sentence::LeaseEnded),
+            left => NextMove::Wait(StepWait::Lease(left)),
+        }
+    }
+}

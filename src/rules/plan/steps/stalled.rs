@@ -1,0 +1,119 @@
+//! Why users may not get what was decided (invariant 17). Plans wait for that.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::delivery::record::RecordDelivery;
+use crate::model::record::Record;
+use crate::model::text::{clip, human_duration};
+use crate::plan::steps::moves::StepHold;
+use crate::plan::steps::next::Sequencer;
+use crate::service::records::NOTE_LIMIT;
+
+/// What keeps the records from the decision. Never empty.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Stalled(Vec<Obstacle>);
+
+/// One reason. Its words have no running time, so they change only when the reason does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Obstacle {
+    /// A record cannot be read or written.
+    Error(String),
+    /// The steps need a person.
+    Steps(StepHold),
+    /// A provider has neither accepted nor refused a record in time.
+    SlowProvider { record: Record, limit: Duration },
+    /// These nameservers have not answered a record's new values in time.
+    LateNameservers {
+        record: Record,
+        limit: Duration,
+        /// Each with what it answers instead.
+        servers: Vec<(String, String)>,
+    },
+}
+
+impl Stalled {
+    /// Whether it has a reason beside the steps.
+    pub fn is_about_records(&self) -> bool {
+        self.0.iter().any(|it| !matches!(it, Obstacle::Steps(_)))
+    }
+}
+
+impl fmt::Display for Stalled {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let obstacles: Vec<_> = self.0.iter().map(ToString::to_string).collect();
+        f.write_str(&clip(&obstacles.join("; "), NOTE_LIMIT))
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Error(why) => f.write_str(why),
+            Self::Steps(hold) => hold.fmt(f),
+            Self::SlowProvider { record, limit } => {
+                let limit = human_duration(*limit);
+                write!(
+                    f,
+                    "{record}: the provider has not accepted the new values within {limit}"
+                )
+            }
+            Self::LateNameservers {
+                record,
+                limit,
+                servers,
+            } => {
+                let limit = human_duration(*limit);
+                write!(
+                    f,
+                    "{record}: not every nameserver answers the new values after {limit}"
+                )?;
+                for (server, answer) in servers {
+                    write!(f, ", {server}: {answer}")?;
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Sequencer<'_> {
+    /// Why users may not get what was decided (invariant 17).
+    pub fn stalled(&self) -> Option<Stalled> {
+        let errors = self
+            .service
+            .delivery
+            .errors()
+            .into_iter()
+            .map(Obstacle::Error);
+        let records = self.service.delivery.records().iter();
+        let delays = records.filter_map(|record| self.delay(record));
+        let hold = self.step_hold().map(Obstacle::Steps);
+        let obstacles: Vec<_> = hold.into_iter().chain(errors).chain(delays).collect();
+        (!obstacles.is_empty()).then_some(Stalled(obstacles))
+    }
+
+    fn delay(&self, delivery: &RecordDelivery) -> Option<Obstacle> {
+        // An error, or a change of what was written, says more, and has its own alarm.
+        let is_explained =
+            delivery.error().is_some() || delivery.is_held() && delivery.change().is_some();
+        if is_explained || !self.service.is_late(delivery, self.checks.now) {
+            return None;
+        }
+
+        let record = delivery.record().clone();
+        let limit = self.service.config().policy.publication_limit();
+        if !delivery.is_held() {
+            return Some(Obstacle::SlowProvider { record, limit });
+        }
+        let late = delivery.answers().iter().filter(|line| !line.agrees);
+        let servers = late
+            .map(|line| (line.server.clone(), line.answer.clone()))
+            .collect();
+        Some(Obstacle::LateNameservers {
+            record,
+            limit,
+            servers,
+        })
+    }
+}

@@ -1,0 +1,122 @@
+//! Which automatic decisions may replace a pending one. None may once the fence phase has begun.
+//!
+//! | the pending switch | gives way to |
+//! |---|---|
+//! | has lost its reason | its withdrawal |
+//! | expects a live primary | a failover |
+//! | waits for consent, or a rule keeps holding it | a change of servers |
+//! | is held, and would not be decided now | any permitted switch that leaves the primary for a reason |
+//! | is held by a step or a check | such a switch with a more urgent reason |
+//!
+//! The last two rows spare a person's switch. So does a change of servers, while a rule forbids that switch.
+
+use crate::decision::cause::{Author, Cause, Subject};
+use crate::decision::switch::{Intent, Switch};
+use crate::plan::due::Planner;
+use crate::plan::steps::moves::{ELECTION_DOUBT, NextMove, StepHold, StepWait};
+
+/// How often the wait before a replacement can double.
+const MAX_DOUBLINGS: usize = 5;
+
+impl Planner<'_> {
+    /// The only automatic decision that is allowed while another is pending.
+    pub fn due_beside_steps(&self) -> Option<Intent> {
+        if let Some(withdrawal) = self.withdrawal() {
+            return Some(withdrawal);
+        }
+        if self.service.is_fenced() {
+            return None;
+        }
+        let next = self.sequencer().next_move()?;
+        self.overtaking_servers(&next)
+            .or_else(|| self.overtaking_failover())
+            .or_else(|| self.successor_of_held(&next))
+    }
+
+    /// Consent and rules may take hours. So a change of servers takes the next epoch, and the decision a later one.
+    fn overtaking_servers(&self, next: &NextMove) -> Option<Intent> {
+        let is_idle = match next {
+            NextMove::Hold(StepHold::Approval { .. })
+            | NextMove::Wait(StepWait::LongerOutage { .. }) => true,
+            NextMove::Hold(StepHold::Rule { .. }) => self.has_waited_for_rules(),
+            _ => false,
+        };
+        if !is_idle {
+            return None;
+        }
+        self.servers_beside_steps()
+    }
+
+    /// The change of servers that can overtake the pending switch once that is idle.
+    pub fn servers_beside_steps(&self) -> Option<Intent> {
+        if !self.checks.version.places_targets() {
+            return None;
+        }
+        // A request that a rule forbids cannot be repeated. A practice may be lost that way, but not a person's switch.
+        if let Some(request) = self.service.request_to_repeat()
+            && request.cause.powers().author == Author::Person
+            && self.checks.blocking_rule(&request).is_some()
+        {
+            return None;
+        }
+        self.moves()
+            .first_permitted(|intent| intent.cause.powers().subject == Subject::Servers)
+    }
+
+    fn overtaking_failover(&self) -> Option<Intent> {
+        let expects_live_primary = self.service.procedure()?.is_planned
+            || self.service.pending()?.cause == Cause::Degraded;
+        if !expects_live_primary {
+            return None;
+        }
+        self.moves()
+            .first_permitted(|intent| intent.cause.ends_outage())
+    }
+
+    /// A switch that cannot go on must not keep traffic where another one would take it away.
+    fn successor_of_held(&self, next: &NextMove) -> Option<Intent> {
+        let switch = self.service.pending()?;
+        let NextMove::Hold(hold) = next else {
+            return None;
+        };
+        let is_outdated =
+            matches!(hold, StepHold::Rule { .. }) || self.has_lasting_obstacle(switch);
+        if is_outdated && self.has_waited_for_rules() {
+            return self.moves().alternative(|_| true);
+        }
+        if matches!(hold, StepHold::Approval { .. } | StepHold::Rule { .. }) {
+            return None;
+        }
+        let is_more_urgent = |why| switch.cause.departure().is_none_or(|own| why < own);
+        self.moves().alternative(is_more_urgent)
+    }
+
+    /// Whether the pending switch has been prepared for longer than an election and a recovery take.
+    /// The time doubles with each replacement, because a prepare step may itself close its region's gate for a while.
+    fn has_waited_for_rules(&self) -> bool {
+        let service = self.service;
+        let (Some(switch), Some(procedure)) = (service.pending(), service.procedure()) else {
+            return false;
+        };
+        let probes = service.probes(&procedure.from);
+        let interval = probes.map(|(probe, _)| probe.interval).max();
+        let recovery = interval.unwrap_or_default() * service.config().policy.rise;
+        let replacements = service.switches_without_effect().skip(1).count();
+        let patience = (ELECTION_DOUBT + recovery) * (1_u32 << replacements.min(MAX_DOUBLINGS));
+
+        let prepared = procedure.last_progress(switch.authorised.at);
+        let consented = self.sequencer().end_of_promotion_delay(switch, procedure);
+        let ready = prepared.max(consented.unwrap_or_default());
+        self.checks.now.since(ready) >= patience
+    }
+
+    /// Whether more than the last probes or a missing reading stands against a switch.
+    fn has_lasting_obstacle(&self, switch: &Switch) -> bool {
+        let obstacle = self.service.obstacle_to_fence(&switch.to, self.checks.now);
+        obstacle.is_some()
+            || self
+                .checks
+                .objections(switch)
+                .any(|result| !result.lacks_reading() && result.latest_results().is_none())
+    }
+}

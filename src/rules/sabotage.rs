@@ -1,0 +1,162 @@
+//! Rules broken on purpose, so that the model, the simulation and the checkers can show that they would notice.
+//!
+//! Without the feature `testing` every answer is `false` at compile time, so no release can break a rule. With it, a test breaks
+//! one rule at a time for its whole process.
+
+macro_rules! sabotages {
+    ($($(#[$doc:meta])* $variant:ident = $word:literal,)*) => {
+        /// The rules that can be broken.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[repr(u8)]
+        pub enum Sabotage {
+            $($(#[$doc])* $variant,)*
+        }
+
+        impl Sabotage {
+            /// All of them.
+            pub const ALL: &[Self] = &[$(Self::$variant,)*];
+
+            /// Its name. Only test builds know it.
+            #[cfg(feature = "testing")]
+            pub fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $word,)*
+                }
+            }
+        }
+    };
+}
+
+sabotages! {
+    /// Provider writes carry no condition, and a newer fence does not stop a write.
+    NoFence = "no-fence",
+    /// A leader writes because it believes that it leads, without asking a quorum.
+    NoReadIndex = "no-read-index",
+    /// A verdict needs a quorum of the sites that report, not of the electorate.
+    QuorumOfReachable = "quorum-of-reachable",
+    /// Commands are stamped with wall time instead of log time.
+    WallClock = "wall-clock",
+    /// Opinions of earlier terms still count.
+    KeepOpinions = "keep-opinions",
+    /// Opinions still count after their time to live.
+    ExpiredOpinions = "expired-opinions",
+    /// A region may take over as soon as it is up, however recently it was down.
+    NotSteady = "not-steady",
+    /// Failures of a probe count before it has passed anywhere.
+    UnprovenProbes = "unproven-probes",
+    /// A switch goes on although its reason is gone.
+    OldDecisions = "old-decisions",
+    /// A new service file moves traffic although nobody confirmed that.
+    Unconfirmed = "unconfirmed",
+    /// A record that was reset to a dead region stays there.
+    KeepResets = "keep-resets",
+    /// A leader that cannot write goes on leading.
+    NoHandover = "no-handover",
+    /// Every link counts as fast, however long its answers take.
+    FixedRoundTrip = "fixed-round-trip",
+    /// Members change without a look at who answers.
+    UncheckedMembers = "unchecked-members",
+    /// A late write that a provider without conditions carried out stays.
+    KeepLateWrites = "keep-late-writes",
+    /// A TTL that comes back higher than it was written is accepted without a finding.
+    HideHighTtl = "hide-high-ttl",
+    /// A service that is down everywhere holds the switches of all others.
+    DeadServicesHold = "dead-services-hold",
+    /// An operator must wait until the open switch is over.
+    OpenSwitchBlocks = "open-switch-blocks",
+    /// Services switch one after the other.
+    OneByOne = "one-by-one",
+    /// A node answers linearizable reads from its own state, without asking a quorum.
+    StaleReads = "stale-reads",
+    /// A way back leads to the last switch that was observed, or to where a rollout began, whatever became of that region.
+    UndoByHistory = "undo-by-history",
+    /// A record is not read again while another one cannot be written.
+    RecordsWait = "records-wait",
+    /// Nameservers that do not answer a switch in time count as if they did.
+    ObservedByTimeout = "observed-by-timeout",
+    /// No region gets the lease while a switch is open.
+    LeaseWaitsForDns = "lease-waits-for-dns",
+    /// A new primary gets the lease before those of the old one have ended.
+    NoLeaseWait = "no-lease-wait",
+    /// A notice ends as soon as its condition is unknown.
+    ElectionsResolve = "elections-resolve",
+    /// The wait for the lease knows only the length in the present service file.
+    ForgetLongerLeases = "forget-longer-leases",
+    /// A switch goes on after any step has failed.
+    IgnoreFailedSteps = "ignore-failed-steps",
+    /// A switch is withdrawn although its fence phase has begun.
+    WithdrawPromotion = "withdraw-promotion",
+    /// Each switch leaves an epoch out.
+    SkipEpochs = "skip-epochs",
+    /// The old region of a rollout has half of the traffic, whatever the new one has.
+    WrongShares = "wrong-shares",
+    /// A state that is read from a snapshot lacks a voter.
+    DamagedSnapshots = "damaged-snapshots",
+    /// A leader delivers only the switches that it has authorised itself.
+    AbandonSwitches = "abandon-switches",
+    /// Readiness ignores the standbys and the sites.
+    BlindPromise = "blind-promise",
+    /// An address that has left the records never returns.
+    NoReturn = "no-return",
+    /// A dead address stays in the records of its region.
+    KeepDeadAddresses = "keep-dead-addresses",
+    /// A server that keeps failing waits no longer than the first time.
+    EqualWaits = "equal-waits",
+    /// Nobody notices that targets die in turn as they get traffic.
+    SilentSwings = "silent-swings",
+    /// Traffic fails back to a region however few of its servers are up.
+    AnyCapacity = "any-capacity",
+    /// A drained server gets traffic like any other.
+    IgnoreServerDrains = "ignore-server-drains",
+    /// An incident does not count the time for which resolvers keep an answer.
+    IgnoreCaches = "ignore-caches",
+    /// Incidents know only the verdicts on regions, and the TTL in the file.
+    UndatedOutages = "undated-outages",
+    /// No notice ends.
+    EndlessNotices = "endless-notices",
+    /// The metrics know nothing of dead single servers.
+    MetricsIgnoreServers = "metrics-ignore-servers",
+    /// The plan of a drain ignores the rules that hold a switch.
+    HopefulPlans = "hopeful-plans",
+    /// A promotion does not wait for the promises of the new region.
+    IgnorePromises = "ignore-promises",
+    /// One standby's promise lets a primary write.
+    OnePromise = "one-promise",
+    /// A region is promoted although the primary has not learnt of its watchdog.
+    PromoteStrangers = "promote-strangers",
+    /// A promotion does not wait until the primary has confirmed the end of a pause.
+    ForgetPauses = "forget-pauses",
+    /// A primary asks for no promises.
+    NoVouching = "no-vouching",
+    /// A database that takes no writes raises no alarm.
+    SilentWriter = "silent-writer",
+    /// A planned switch fences the primary without a look at the new region.
+    NoPreflight = "no-preflight",
+    /// A held switch stays pending, although another one could leave the primary.
+    HeldSwitchStays = "held-switch-stays",
+    /// One site's word is enough for a finding about what DNS answers.
+    LoneDnsWitness = "lone-dns-witness",
+    /// A provider's health checks get no time to follow a switch.
+    ImpatientDnsWatch = "impatient-dns-watch",
+    /// The nodes do not ask for the names of a service without records.
+    NoDnsWatch = "no-dns-watch",
+    /// This process knows only cluster version 0, as Quorate 0.2.0 does. No rule is broken.
+    LastRelease = "last-release",
+    /// This process is the next release, with a version of its own that it takes after seconds. No rule is broken.
+    NextRelease = "next-release",
+}
+
+#[cfg(feature = "testing")]
+pub use switch::UnknownSabotage;
+
+#[cfg(feature = "testing")]
+#[path = "../../tests/controls/sabotage.rs"]
+mod switch;
+
+#[cfg(not(feature = "testing"))]
+impl Sabotage {
+    /// Whether this rule is broken: never, outside tests.
+    pub const fn active(self) -> bool {
+        false
+    }
+}

@@ -1,0 +1,103 @@
+//! Notes the targets that fail while they have traffic.
+
+use std::time::Duration;
+
+use crate::decision::cause::Departure;
+use crate::decision::switch::Switch;
+use crate::decision::target::TargetName;
+use crate::model::names::LogTime;
+use crate::sabotage::Sabotage;
+use crate::service::parts::falls::Swing;
+use crate::service::parts::steady::longest_failover_wait;
+use crate::service::state::ServiceState;
+
+/// Within this time and the TTL, a target that cannot carry its new load is reported down.
+const ONSET: Duration = Duration::from_mins(1);
+
+const LONGEST_TTL: u32 = 300;
+
+/// For how many turns a fall can belong to a swing.
+const TURNS: u32 = 5;
+
+impl ServiceState {
+    pub(crate) fn onset(&self) -> Duration {
+        let ttl = self.config().records.iter().map(|record| record.ttl).max();
+        ONSET + Duration::from_secs(ttl.unwrap_or_default().min(LONGEST_TTL).into())
+    }
+
+    /// The longest time from one fall of a swing to the next.
+    pub(crate) fn turn(&self) -> Duration {
+        self.onset()
+            .saturating_add(longest_failover_wait(self.config().policy.steady))
+    }
+
+    pub(crate) fn swing(&self, now: LogTime) -> Option<Swing<'_>> {
+        let swing = self.falls.swing(self.turn().saturating_mul(TURNS), now);
+        swing.filter(|_| !Sabotage::SilentSwings.active())
+    }
+
+    /// Every target that has a verdict.
+    pub(crate) fn targets(&self) -> impl Iterator<Item = TargetName> {
+        self.config().regions.iter().flat_map(|region| {
+            let servers = self
+                .address_verdicts(&region.name)
+                .map(|(address, _)| TargetName::server(&region.name, address));
+            servers.chain([TargetName::region(&region.name)])
+        })
+    }
+
+    pub(crate) fn target_down_since(&self, target: &TargetName) -> Option<LogTime> {
+        match target.server {
+            Some(address) => self.address_verdict(&target.region, address)?.down_since(),
+            None => self.down_since(&target.region),
+        }
+    }
+
+    /// Notes the targets with traffic whose verdict has just become "down".
+    pub(crate) fn note_deaths(&mut self, now: LogTime) {
+        let has_died = |it: &TargetName| self.target_down_since(it) == Some(now) && self.serves(it);
+        for target in self.targets().filter(has_died).collect::<Vec<_>>() {
+            self.note_failure(target, now);
+        }
+    }
+
+    /// Notes the targets that lose their traffic for their health, by a decision that is about to take effect.
+    pub(crate) fn note_departures(&mut self, switch: &Switch, now: LogTime) {
+        if !switch.cause.is_automatic() {
+            return;
+        }
+        let after = switch.placement();
+        let has_failed = |it: &TargetName| match it.server {
+            Some(address) => after.has(&it.region) && !self.is_server_drained(address),
+            None => {
+                switch.left_region() == Some(&it.region)
+                    && matches!(
+                        switch.cause.departure(),
+                        Some(Departure::Down | Departure::Degraded)
+                    )
+            }
+        };
+        let leaving: Vec<_> = self
+            .targets()
+            .filter(|it| self.serves(it) && !it.is_in(&after) && has_failed(it))
+            .collect();
+        for target in leaving {
+            // No verdict says when a target became degraded, and one that died without traffic has no fall yet.
+            let since = self.target_down_since(&target);
+            if since.is_none_or(|since| !self.falls.has_since(&target, since)) {
+                self.note_failure(target.clone(), now);
+            }
+            self.falls.note_departure(&target, now);
+        }
+    }
+
+    fn note_failure(&mut self, target: TargetName, now: LogTime) {
+        if let Some(present) = self
+            .placement()
+            .filter(|_| !self.is_only_observed())
+            .cloned()
+        {
+            self.falls.note_failure(target, &present, self.onset(), now);
+        }
+    }
+}

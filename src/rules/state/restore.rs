@@ -1,0 +1,56 @@
+//! Restarts a cluster from a backup or from a surviving node's state, after most of its nodes were lost.
+
+use crate::decision::sentence::Sentence;
+use crate::log::audit::{Actor, AuditAction, AuditOutcome};
+use crate::log::holds::Freeze;
+use crate::model::names::{Epoch, Incarnation};
+use crate::model::service::LEASE;
+use crate::model::stamp::Stamp;
+use crate::state::State;
+
+impl State {
+    /// The incarnation of a cluster that is restored now. `wall` is in ms since 1970; the number rises even if the clock is wrong.
+    pub fn next_incarnation(&self, wall: u64) -> Incarnation {
+        Incarnation(wall / 1_000).max(Incarnation(self.incarnation.0 + 1))
+    }
+
+    /// Begins a new incarnation with a state that may be old. The caller replaces the voters.
+    ///
+    /// Records may have changed since, and the lost nodes may be alive. So the leader only observes the records until a person has
+    /// looked. Then it continues above the highest epoch that it finds, as it does with the records of a new service.
+    pub fn restore(
+        &mut self,
+        incarnation: Incarnation,
+        stamp: Stamp,
+        by: &Actor,
+        action: AuditAction,
+    ) {
+        self.incarnation = incarnation;
+
+        for service in self.services.values_mut() {
+            service
+                .decisions
+                .advance_to(service.newest_epoch().max(Epoch(incarnation.start())));
+            service.supersede(stamp);
+            service.holds.await_confirmation();
+            service.adopt_again();
+            service.leases.forget_holders();
+            service.roster.restore(stamp, service.epoch());
+            // The lost nodes need that long to notice the restore, whatever the policy says.
+            service.note_given_leases(LEASE.max(service.longest_lease(stamp.at)));
+        }
+        let reason = match self.holds.freeze.take() {
+            None => Sentence::Restored,
+            Some(Freeze { by, reason, .. }) => Sentence::RestoredFrozen {
+                by,
+                reason: Box::new(reason),
+            },
+        };
+        self.holds.freeze = Some(Freeze {
+            by: by.name.clone(),
+            reason,
+            until: None,
+        });
+        self.audit.record(stamp, by, action, AuditOutcome::Done);
+    }
+}

@@ -1,0 +1,108 @@
+//! Authorises switches, and changes rollouts.
+
+use crate::decision::cause::{Author, Destination, Subject};
+use crate::decision::rollout::{RolloutChange, RolloutStatus};
+use crate::decision::switch::Intent;
+use crate::log::command::Response;
+use crate::log::refusal::Refusal;
+use crate::model::names::{Epoch, ServiceName};
+use crate::model::stamp::Stamp;
+use crate::state::State;
+
+impl State {
+    pub(crate) fn authorise(&mut self, stamp: Stamp, intent: &Intent) -> Result<Epoch, Refusal> {
+        let switch = self.check_intent(stamp, intent)?;
+        let counts_as_flapping =
+            switch.cause.counts_as_flapping() && self.version.number.counts_flapping();
+        let wall = self.wall;
+
+        let service = self.service_mut(&intent.service)?;
+        let displaced = service
+            .request_to_repeat()
+            .filter(|_| switch.cause.powers().subject == Subject::Servers);
+        service.recent.record(stamp.at, counts_as_flapping);
+        if switch.cause.powers().author == Author::Person {
+            service.obey_person(&switch);
+        }
+        // One server more or less ends no plan.
+        if switch.cause.powers().destination != Destination::Adjusted {
+            let unsent = service.withdraws_unsent(&switch).then(|| service.epoch());
+            service.plans.continue_rollout(&switch, unsent);
+            service.continue_practice(&switch, wall);
+        }
+        service.note_restoration(&switch);
+        let has_addresses = !service.health.servers().is_empty();
+        if switch.procedure.is_some() {
+            service.begin_steps(switch);
+            self.advance_steps(stamp, &intent.service)?;
+        } else {
+            service.decide(switch, stamp);
+        }
+
+        // A verdict ignores the addresses that are left out.
+        if has_addresses {
+            self.refresh_verdicts_of(&intent.service..=&intent.service);
+        }
+        if let Some(request) = displaced {
+            // If a rule forbids it now, it could not have gone on either.
+            let _ = self.authorise(
+                stamp,
+                &Intent {
+                    epoch: intent.epoch.next(),
+                    ..request
+                },
+            );
+        }
+        Ok(intent.epoch)
+    }
+
+    pub(crate) fn change_rollout(
+        &mut self,
+        name: &ServiceName,
+        change: &RolloutChange,
+    ) -> Result<Response, Refusal> {
+        let now = self.log_time;
+        let service = self.known_service(name)?;
+        let no_rollout = || Refusal::NoRollout(name.clone());
+        let mut rollout = match change {
+            RolloutChange::Start(plan) => self.rollouts(service).new_rollout(plan)?,
+            _ => service.running_rollout().ok_or_else(no_rollout)?.clone(),
+        };
+        match change {
+            RolloutChange::Start(_) => {}
+            RolloutChange::Pause => rollout.status = RolloutStatus::Paused,
+            RolloutChange::Resume => rollout.status = RolloutStatus::Running,
+            RolloutChange::Complete if self.rollouts(service).is_rollout_over() => {
+                rollout.status = RolloutStatus::Complete
+            }
+            RolloutChange::Complete => return Err(no_rollout()),
+            RolloutChange::Guard { since, .. } if *since != rollout.since => {
+                return Err(no_rollout());
+            }
+            RolloutChange::Guard { result, .. } => {
+                rollout
+                    .guards
+                    .insert(result.guard.clone(), (result.clone(), now));
+                rollout.guards.retain(|name, _| {
+                    service
+                        .config()
+                        .guards
+                        .iter()
+                        .any(|guard| guard.name == *name)
+                });
+            }
+        }
+        let is_new = service.rollout() != Some(&rollout);
+        let service = self.service_mut(name)?;
+        // A silent nameserver may keep the last step open. No abort must undo a rollout that is complete.
+        if rollout.status == RolloutStatus::Complete {
+            service.delivery.end_journey();
+        }
+        service.plans.replace_rollout(Some(rollout));
+        Ok(if is_new {
+            Response::Done
+        } else {
+            Response::Unchanged
+        })
+    }
+}

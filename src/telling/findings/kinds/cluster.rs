@@ -1,0 +1,164 @@
+//! The nodes, their channels and their version. A node adds what it knows of its peers.
+
+use quorate_rules::{NodeId, Topic};
+
+use crate::findings::condition::Condition;
+use crate::findings::finding::Finding;
+use crate::findings::kind::{End, FindingKind, Kind, NoticeRules, NoticeTopic, Urgency};
+use crate::findings::topic::TopicMeaning;
+use crate::state::ClusterState;
+use crate::status::pointer::Pointer;
+pub(super) const KINDS: &[FindingKind] = &[
+    FindingKind::NODE,
+    FindingKind::CERTIFICATE,
+    FindingKind::CHANNEL,
+    FindingKind::FEW_SITES,
+    FindingKind::VERSION,
+];
+
+pub(super) const CERTIFICATE_TOPIC: NoticeTopic = NoticeTopic::new("certificate", Urgency::Warning);
+
+impl FindingKind {
+    pub const NODE: Self = Self(&Kind {
+        in_cluster: Some(|state| blind_nodes(state).collect()),
+        notice: Some(NoticeRules::new(
+            NoticeTopic::new("node", Urgency::Error),
+            30,
+            End::OfCluster {
+                is_over: is_heard_or_gone,
+                words: |_, topic| format!("node {} is healthy again", topic.subject()),
+            },
+        )),
+        ..Kind::new("node", Condition::Warning)
+    });
+}
+
+fn blind_nodes(state: &ClusterState) -> impl Iterator<Item = Finding> {
+    state
+        .electorate()
+        .self_checks()
+        .into_iter()
+        .filter_map(|(id, check)| {
+            let cause = format!(
+                "{}; repair its network, or name other controls",
+                check.blind?
+            );
+            let finding = Finding::about(
+                Topic::Node(id),
+                format!("node {id} ({}) is blind", check.site),
+            );
+            Some(finding.because(cause).with_command("member list"))
+        })
+}
+
+fn is_heard_or_gone(state: &ClusterState, topic: &Topic) -> bool {
+    let (Topic::Node(node) | Topic::Certificate(node)) = topic else {
+        return true;
+    };
+    state.has_reported(*node) || !state.voters().contains_key(node)
+}
+
+impl FindingKind {
+    pub const CERTIFICATE: Self = Self(&Kind {
+        notice: Some(NoticeRules::new(
+            CERTIFICATE_TOPIC,
+            0,
+            End::OfCluster {
+                is_over: is_heard_or_gone,
+                words: |_, topic| format!("node {} has a new certificate", topic.subject()),
+            },
+        )),
+        ..Kind::new("certificate", Condition::Warning)
+    });
+
+    /// The leader keeps it in the news until it knows better.
+    pub const CHANNEL: Self = Self(&Kind {
+        notice: Some(NoticeRules::new(
+            NoticeTopic::new("channel", Urgency::Warning),
+            30,
+            End::OfCluster {
+                is_over: |_, _| true,
+                words: |_, topic| {
+                    format!("the channel `{}` does not fail any more", topic.subject())
+                },
+            },
+        )),
+        ..Kind::new("channel", Condition::Warning)
+    });
+}
+
+impl Finding {
+    pub fn of_failing_channel(name: &str) -> Self {
+        let pointer = Pointer::to("notify test");
+        let text = format!("no node can send to the channel `{name}`{pointer}");
+        Self::about(Topic::Channel(name.to_owned()), text)
+            .pointing([pointer])
+            .with_command("notify test")
+    }
+}
+
+impl FindingKind {
+    pub const FEW_SITES: Self = Self(&Kind {
+        in_cluster: Some(|state| Vec::from_iter(few_sites(state))),
+        ..Kind::new("few-sites", Condition::AtRisk)
+    });
+}
+
+pub(super) fn few_sites(state: &ClusterState) -> Option<Finding> {
+    let (text, cause) = match state.electorate().sites().len() {
+        1 => (
+            "one site is no quorum",
+            "a fault of its own network looks like an outage",
+        ),
+        2 => (
+            "two sites are too few",
+            "nothing switches when one of them is lost",
+        ),
+        _ => return None,
+    };
+    let finding = Finding::new(FindingKind::FEW_SITES, None, "", text);
+    Some(finding.because(format!("{cause}, so a cluster needs three")))
+}
+
+impl FindingKind {
+    pub const VERSION: Self = Self(&Kind {
+        notice: Some(NoticeRules::new(
+            NoticeTopic::new("version", Urgency::Warning),
+            0,
+            End::OfCluster {
+                is_over: |_, _| true,
+                words: |state, _| state.version_outcome(),
+            },
+        )),
+        ..Kind::new("version", Condition::Fine)
+    });
+}
+
+impl ClusterState {
+    /// What only the leader can find. Every node has that from its notices.
+    pub fn findings_of_leader(&self) -> impl Iterator<Item = Finding> {
+        self.notices.open().filter_map(|topic| match topic {
+            Topic::Channel(name) => Some(Finding::of_failing_channel(name)),
+            &Topic::VERSION => {
+                let finding = Finding::about(Topic::VERSION, "the cluster will take a new version");
+                Some(finding.with_command("cluster version").planned_if(true))
+            }
+            _ => None,
+        })
+    }
+
+    pub(crate) fn all_nodes_see(&self) -> bool {
+        let sees = |node: &NodeId| {
+            self.electorate()
+                .live_observations(*node)
+                .is_some_and(|it| it.blind.is_none())
+        };
+        self.voters().keys().all(sees)
+    }
+
+    /// Whether a node has reported since the election.
+    pub(super) fn has_reported(&self, node: NodeId) -> bool {
+        let observations = self.observations().get(&node);
+        observations.is_some_and(|observations| observations.term == self.position().term)
+    }
+}

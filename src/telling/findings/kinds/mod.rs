@@ -1,0 +1,31 @@
+//! Every kind of finding, in the file of its subject: how it begins, what it weighs, how it ends, and its words.
+//!
+//! A new kind needs only that file: a constant, its place in the file's `KINDS`, and the functions that the constant names.
+
+use crate::findings::kind::FindingKind;
+
+mod cluster;
+mod database;
+mod dns;
+mod drains;
+mod outage;
+mod probes;
+mod protection;
+mod quorum;
+mod records;
+mod rollout;
+pub(crate) mod switches;
+
+pub(super) const BY_SUBJECT: &[&[FindingKind]] = &[
+    quorum::KINDS,
+    outage::KINDS,
+    drains::KINDS,
+    records::KINDS,
+    switches::KINDS,
+    probes::KINDS,
+    dns::KINDS,
+    database::KINDS,
+    rollout::KINDS,
+    protection::KINDS,
+    cluster::KINDS,
+];

@@ -1,0 +1,144 @@
+//! Records that do not follow the decision in effect.
+
+use std::time::Duration;
+
+use quorate_rules::{StepHold, Topic, human_duration};
+
+use crate::findings::condition::Condition;
+use crate::findings::end::ONLY_OBSERVED;
+use crate::findings::finding::Finding;
+use crate::findings::kind::{
+    End, FindingKind, Kind, NoticeRules, NoticeTopic, OpenNotice, Urgency,
+};
+use crate::findings::survey::Survey;
+use crate::status::pointer::Pointer;
+
+pub(super) const KINDS: &[FindingKind] = &[
+    FindingKind::STUCK,
+    FindingKind::DRIFT,
+    FindingKind::HIGH_TTL,
+];
+
+pub(super) const STUCK_TOPIC: NoticeTopic = NoticeTopic::new("stuck", Urgency::Critical);
+
+impl FindingKind {
+    pub const STUCK: Self = Self(&Kind {
+        in_service: Some(stuck),
+        notice: Some(
+            NoticeRules::new(
+                STUCK_TOPIC,
+                10,
+                End::OfService {
+                    is_over: |_| true,
+                    words: word_unstuck,
+                },
+            )
+            .alarm(),
+        ),
+        ..Kind::new("stuck", Condition::Stuck)
+    });
+}
+
+fn stuck(survey: &Survey<'_>) -> Option<Finding> {
+    let why = survey.status.stalled.as_ref()?;
+    let finding = Finding::about(Topic::Stuck(survey.name.clone()), why.to_string());
+    let hold = survey.state.sequencer(survey.service).step_hold();
+    let lacks_commit = matches!(hold, Some(StepHold::NoCommit { .. }));
+    Some(if hold.is_some() {
+        finding
+            .pointing(lacks_commit.then(|| Pointer::after(';', survey.command("watchdog list"))))
+            .with_condition(Condition::Held)
+            .with_command(survey.command("switch show"))
+    } else if survey.service.error().is_some() {
+        finding.with_command(survey.command("provider check --service"))
+    } else {
+        finding.with_command(survey.command("switch show"))
+    })
+}
+
+fn word_unstuck(notice: &OpenNotice<'_>) -> String {
+    let words = if notice.service.config().has_steps() {
+        "no step and no record holds a switch any more"
+    } else {
+        "the records can be written, and no nameserver is late any more"
+    };
+    why_unjudged(notice).unwrap_or_else(|| words.to_owned())
+}
+
+/// Why Quorate cannot say whether the records are in order.
+fn why_unjudged(notice: &OpenNotice<'_>) -> Option<String> {
+    let file = notice.service.config();
+    if !file.has_records() {
+        Some("the service has no records any more".to_owned())
+    } else if notice.service.is_unconfirmed() {
+        Some(notice.awaits_confirmation())
+    } else {
+        file.observe_only.then(|| ONLY_OBSERVED.to_owned())
+    }
+}
+
+impl FindingKind {
+    pub const DRIFT: Self = Self(&Kind {
+        in_service: Some(drift),
+        notice: Some(NoticeRules::new(
+            NoticeTopic::new("drift", Urgency::Error),
+            10,
+            End::OfService {
+                is_over: is_in_sync,
+                words: word_in_sync,
+            },
+        )),
+        ..Kind::new("drift", Condition::Stuck)
+    });
+}
+
+fn drift(survey: &Survey<'_>) -> Option<Finding> {
+    let change = survey.status.drift.clone()?;
+    let finding = Finding::about(
+        Topic::Drift(survey.name.clone()),
+        "the record was changed outside Quorate",
+    );
+    Some(
+        finding
+            .because(change)
+            .with_command(survey.command("explain")),
+    )
+}
+
+/// A write replaces the change that was seen. Only the nameservers' answers show that all records are in sync.
+fn is_in_sync(OpenNotice { state, service, .. }: &OpenNotice<'_>) -> bool {
+    !service.is_moving(state.log_time())
+}
+
+fn word_in_sync(notice: &OpenNotice<'_>) -> String {
+    why_unjudged(notice).unwrap_or_else(|| "the record is in sync again".to_owned())
+}
+
+impl FindingKind {
+    /// A TTL came back higher than it was written.
+    pub const HIGH_TTL: Self = Self(&Kind {
+        in_service: Some(high_ttl),
+        notice: Some(NoticeRules::new(
+            NoticeTopic::new("high-ttl", Urgency::Warning).implied_by(STUCK_TOPIC),
+            10,
+            End::AtOnce("Quorate no longer sees a higher TTL than it wrote"),
+        )),
+        ..Kind::new("high-ttl", Condition::Warning)
+    });
+}
+
+/// Names the slowest record. The command names all.
+fn high_ttl(survey: &Survey<'_>) -> Option<Finding> {
+    let records = survey.service.delivery().records().iter();
+    let (record, ttl) = records
+        .filter_map(|known| Some((known.record(), known.high_ttl()?)))
+        .max_by_key(|(_, ttl)| ttl.highest())?;
+    let delay = human_duration(Duration::from_secs(ttl.highest().into()));
+    let text = format!("users need up to {delay} to follow a switch of {record}");
+    Some(
+        survey
+            .finding(FindingKind::HIGH_TTL, "", text)
+            .because(ttl.to_string())
+            .with_command(survey.command("provider check --service")),
+    )
+}

@@ -1,0 +1,101 @@
+//! Follows what the nameservers of a service may answer, and with which TTL.
+
+use quorate_rules::{Clock, LogTime, Record, ServiceState, TargetName};
+
+use crate::incident::book::Incidents;
+use crate::incident::caches::{CachedTarget, Caches};
+use crate::incident::exposure::{cached_until, is_published, sends_users_to};
+use crate::incident::follow::Follower;
+
+impl Caches {
+    /// For a service that is new, or that had cluster version 0 until now.
+    pub fn new(service: &ServiceState, clock: &Clock, now: u64) -> Self {
+        let mut caches = Self::default();
+        for name in cacheable_targets(service) {
+            let expires = cached_until(service, &name.region, clock);
+            let times = std::iter::once(now..expires).collect();
+            caches.targets.push(CachedTarget {
+                name,
+                times,
+                expires,
+            });
+        }
+        caches
+    }
+
+    pub fn follow(&mut self, service: &ServiceState, at: LogTime, now: u64) {
+        let is_published = is_published(service, at);
+        self.follow_ttl(service, is_published, now);
+
+        // After a restore, the records stay as they were until they are read.
+        let Some(placement) = service.placement() else {
+            return;
+        };
+        let is_answered = |name: &TargetName| {
+            let mut records = service.delivery().records().iter();
+            let was_answered = || self.times_of(name).open_since().is_some();
+            sends_users_to(service, &name.region, at)
+                && (name.server.is_none()
+                    || name.is_in(placement)
+                    || !is_published && was_answered()
+                    || records.any(|record| record.is_set_to(&name.region)))
+        };
+        let answered: Vec<_> = cacheable_targets(service).filter(is_answered).collect();
+        self.set_answered(&answered, now);
+    }
+
+    fn follow_ttl(&mut self, service: &ServiceState, is_published: bool, now: u64) {
+        let records = &service.config().records;
+        self.found
+            .retain(|(own, _)| records.iter().any(|record| record.is_same(own)));
+
+        let is_adopted = service.placement().is_some();
+        let of_record = |record: &Record| match self.found_ttl(record) {
+            found if !is_adopted => found,
+            Some(found) if service.is_only_observed() => Some(found),
+            found => found.max(Some(record.ttl)),
+        };
+        let delivered = service.delivery().records().iter();
+        let raised = delivered.filter_map(|record| Some(record.high_ttl()?.highest()));
+        let ttl = records
+            .iter()
+            .filter_map(of_record)
+            .chain(raised)
+            .max()
+            .unwrap_or_default();
+        if ttl >= self.ttl {
+            self.ttl = ttl;
+        } else if is_adopted && is_published {
+            self.lower_ttl(ttl, now);
+        }
+    }
+}
+
+/// Its regions, and their servers that have addresses.
+fn cacheable_targets(service: &ServiceState) -> impl Iterator<Item = TargetName> {
+    service.config().regions.iter().flat_map(|region| {
+        let servers = region
+            .addresses()
+            .map(|address| TargetName::server(&region.name, address));
+        servers.chain([TargetName::region(&region.name)])
+    })
+}
+
+impl Follower<'_> {
+    pub(super) fn follow_caches(&self, book: &mut Incidents, service: &ServiceState) {
+        let now = self
+            .rules
+            .outages()
+            .clock
+            .moment(self.rules.log_time())
+            .elapsed;
+        let name = &service.config().name;
+        if let Some(caches) = book.caches.get_mut(name) {
+            caches.follow(service, self.rules.log_time(), now);
+        } else {
+            let mut caches = Caches::new(service, &self.rules.outages().clock, now);
+            caches.follow(service, self.rules.log_time(), now);
+            book.caches.insert(name.clone(), caches);
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Whether users are sent to a region, and so what its outage means for them.
+
+use quorate_rules::{
+    Clock, ENDLESS, LogTime, NameserverLine, Progress, RecordDelivery, RegionName, Sabotage,
+    ServiceState, Switch, SwitchStatus,
+};
+
+use crate::incident::impact::{Impact, Move};
+
+/// Whether a nameserver may answer the region now. Where Quorate writes no record, that is taken from the decision.
+pub(crate) fn sends_users_to(service: &ServiceState, region: &RegionName, now: LogTime) -> bool {
+    let is_placed = service.placement().is_some_and(|it| it.has(region));
+    let answers_it = |record: &RecordDelivery| {
+        if let Some(set_to) = record.change().and_then(|change| change.region.as_ref()) {
+            return set_to == region;
+        }
+        is_placed
+            || !lacks_only_silent(service, record, now) && record.regions().any(|its| its == region)
+    };
+    match service.delivery().records() {
+        [] => is_placed,
+        records => records.iter().any(answers_it),
+    }
+}
+
+/// A nameserver that stays silent sends no user anywhere.
+fn lacks_only_silent(service: &ServiceState, record: &RecordDelivery, now: LogTime) -> bool {
+    service.is_late(record, now)
+        && !record.answers().is_empty()
+        && !record.answers().iter().any(NameserverLine::contradicts)
+}
+
+/// Whether no nameserver answers an earlier decision.
+pub(super) fn is_published(service: &ServiceState, now: LogTime) -> bool {
+    let mut records = service.delivery().records().iter();
+    records.all(|record| {
+        record.progress() == Progress::Answered || lacks_only_silent(service, record, now)
+    })
+}
+
+/// Until when resolvers may keep a region that traffic has left; 0 if it never had any.
+pub(super) fn cached_until(service: &ServiceState, region: &RegionName, clock: &Clock) -> u64 {
+    let mut left = None;
+    for switch in service
+        .switches()
+        .filter(|switch| switch.took_effect().is_some())
+    {
+        if switch.placement().has(region) {
+            return left.map_or(0, |at| expiry(clock, at, service.longest_ttl()));
+        }
+        left = switch.answered().map(|stamp| stamp.at).or(left);
+    }
+    0
+}
+
+fn expiry(clock: &Clock, answered: LogTime, ttl: Option<u32>) -> u64 {
+    if Sabotage::IgnoreCaches.active() {
+        return clock.moment(answered).elapsed;
+    }
+    let ttl = u64::from(ttl.unwrap_or_default()) * 1_000;
+    clock.moment(answered).elapsed.saturating_add(ttl)
+}
+
+impl Impact {
+    /// Notes until when users get the dead region.
+    pub(super) fn follow_users(
+        &mut self,
+        service: &ServiceState,
+        region: &RegionName,
+        clock: &Clock,
+        now: LogTime,
+    ) {
+        if self.ended.is_some() {
+            self.exposed_until = 0;
+        } else if sends_users_to(service, region, now) {
+            self.exposed_until = ENDLESS;
+            // Resolvers keep an answer for the TTL that it had, whatever a newer file says.
+            self.ttl = self.ttl.max(service.longest_ttl());
+            if let Some(placement) = service.placement() {
+                self.is_partial &= placement
+                    .regions()
+                    .any(|it| service.is_live(it) || service.is_partly_up(it));
+            }
+        } else if self.exposed_until == ENDLESS && service.placement().is_some() {
+            self.exposed_until = expiry(clock, now, self.ttl);
+        }
+    }
+
+    /// Copies new decisions, and the progress of those that are open.
+    pub(super) fn follow_switches(
+        &mut self,
+        service: &ServiceState,
+        region: &RegionName,
+        clock: &Clock,
+        now: LogTime,
+    ) {
+        let is_new = |switch: &&Switch| switch.epoch > self.epoch;
+        let new: Vec<_> = service.switches().take_while(is_new).collect();
+        for switch in new.into_iter().rev() {
+            let is_way_back = self.awaits_way_back(region) && switch.placement().has(region);
+            if self.ended.is_none() || is_way_back {
+                let mut decided = clock.moment(switch.authorised.at);
+                // It may have been pending since an earlier term, whose times the clock cannot tell.
+                if switch.procedure.is_some() {
+                    decided.wall = switch.authorised.wall;
+                }
+                self.add_move(switch, decided);
+            }
+        }
+        self.epoch = service.newest_epoch();
+
+        for open in self.moves.iter_mut().filter(|it| it.is_open()) {
+            let Some(switch) = service.switches().find(|it| it.epoch == open.epoch) else {
+                open.status = SwitchStatus::Superseded;
+                continue;
+            };
+            open.status = switch.status();
+            open.note_steps(switch);
+            if let Some(written) = switch.written {
+                open.written.get_or_insert(clock.moment(written.at));
+            }
+            let seen = switch.answered().map_or(now, |stamp| stamp.at);
+            open.note_answers(&switch.evidence.get().answers, clock.moment(seen));
+        }
+    }
+
+    pub(super) fn has_moves_ahead(&self, region: &RegionName) -> bool {
+        self.moves.iter().any(Move::is_open) || !self.is_removed && self.awaits_way_back(region)
+    }
+
+    /// Whether the region lost its traffic in the outage, and has not got it back.
+    pub(crate) fn awaits_way_back(&self, region: &RegionName) -> bool {
+        let last = self
+            .moves
+            .iter()
+            .rfind(|it| it.status != SwitchStatus::Simulated && !it.is_without_effect());
+        !self.affected.sum(0, ENDLESS).is_zero() && last.is_some_and(|last| !last.to.has(region))
+    }
+}

@@ -1,0 +1,27 @@
+//! Incidents: each outage of a region or of its servers, with what it meant for the users of each service.
+//!
+//! The rules count when something was dead. This folder adds when users could get it.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `book`, `stored` | the incidents that are kept, to which one an outage belongs, and their form in a snapshot |
+//! | `impact`, `waves`, `dead_targets` | what an incident keeps of one service |
+//! | `follow` | brings them up to date after each entry |
+//! | `exposure`, `answers`, `caches`, `ttl` | when users could get a region or a server |
+//! | `outages`, `count`, `periods` | the figures that follow |
+//! | `v0` | the figures of cluster version 0 |
+
+pub(crate) mod answers;
+pub(crate) mod book;
+pub(crate) mod caches;
+pub(crate) mod count;
+pub(crate) mod dead_targets;
+pub(crate) mod exposure;
+pub(crate) mod follow;
+pub(crate) mod impact;
+pub(crate) mod outages;
+pub(crate) mod periods;
+pub(crate) mod stored;
+pub(crate) mod ttl;
+pub(crate) mod v0;
+pub(crate) mod waves;

@@ -1,0 +1,62 @@
+//! How the entries of the log change the notices.
+
+use quorate_rules::{Action, NoticeChange, Response, Shared, Stamp, State, Switch, Topic};
+
+use crate::notices::book::{Notices, Route};
+
+/// `None` if the action is not about notices. Any other would copy them, because they are shared.
+pub(crate) fn apply_to_notices(
+    notices: &mut Shared<Notices>,
+    rules: &State,
+    stamp: Stamp,
+    action: &Action,
+) -> Option<Response> {
+    let has_changed = match action {
+        Action::NoticeBegins { topic, text } => notices.begin(stamp, topic, text, None, None),
+        Action::NoticeEnds { topic, text } => notices.end(stamp, topic, text, None),
+        Action::Notices(changes) => change_notices(notices, rules, stamp, changes),
+        Action::NoticesDelivered { channel, up_to } => {
+            notices.deliver(channel, *up_to);
+            true
+        }
+        _ => return None,
+    };
+    Some(Response::done_if(has_changed))
+}
+
+fn change_notices(
+    notices: &mut Notices,
+    rules: &State,
+    stamp: Stamp,
+    changes: &[NoticeChange],
+) -> bool {
+    if rules.version().number.has_keyed_notices() {
+        notices.use_keys();
+    }
+    let route = |topic| switch_of(rules, topic).map(Route::of);
+    let mut has_changed = false;
+    for change in changes {
+        has_changed |= match change {
+            NoticeChange::Begins { topic, text, group } => {
+                notices.begin(stamp, topic, text, group.as_ref(), route(topic))
+            }
+            NoticeChange::Ends { topic, text } => notices.end(stamp, topic, text, route(topic)),
+            NoticeChange::Summary {
+                group,
+                occasion,
+                text,
+            } => notices.summarise(stamp, *group, *occasion, text),
+            NoticeChange::Swept { channel } => notices.note_swept(channel),
+        };
+    }
+    has_changed
+}
+
+/// The switch that a notice is about.
+pub(crate) fn switch_of<'s>(rules: &'s State, topic: &Topic) -> Option<&'s Switch> {
+    let Topic::Switch { service, epoch } = topic.plain() else {
+        return None;
+    };
+    let mut switches = rules.services().get(service)?.switches();
+    switches.find(|switch| switch.epoch == *epoch)
+}

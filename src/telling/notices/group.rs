@@ -1,0 +1,257 @@
+//! A group: notices of several services that people get as a few summaries, and when the next summary is due.
+
+use crate::findings::topic::TopicMeaning;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_rules::{GroupKind, LogTime, Occasion, ServiceName, Shared, Topic, clip};
+use serde::{Deserialize, Serialize};
+
+/// How much of a notice a summary may quote, in characters.
+const QUOTE_LIMIT: usize = 300;
+
+/// Notices of one kind that begin less than this apart belong together.
+pub(crate) const SAME_WAVE: Duration = Duration::from_secs(30);
+
+/// A wave of notices has passed when none has come for this long.
+const QUIET: Duration = Duration::from_secs(2);
+
+/// The longest wait for a wave to pass.
+const LONGEST_GATHERING: Duration = Duration::from_secs(10);
+
+/// The pause before the first update. It triples with each one.
+const FIRST_PAUSE: Duration = Duration::from_secs(10);
+
+const LONGEST_PAUSE: Duration = Duration::from_mins(15);
+
+/// A notice in a group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Member {
+    pub(crate) topic: Topic,
+    pub(crate) text: String,
+    pub(crate) is_over: bool,
+    /// `is_over` at the last summary; `None` if none has had it.
+    pub(crate) was_over: Option<bool>,
+}
+
+impl Member {
+    pub(crate) fn is_news(&self) -> bool {
+        self.was_over
+            .is_none_or(|was_over| was_over && !self.is_over)
+    }
+
+    fn is_switch(&self) -> bool {
+        matches!(self.topic.plain(), Topic::Switch { .. })
+    }
+
+    fn has_changed(&self) -> bool {
+        self.was_over != Some(self.is_over)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Group {
+    pub(crate) kind: GroupKind,
+    pub(crate) services: BTreeMap<ServiceName, Shared<Vec<Member>>>,
+    /// The words of the topics that its summaries have had.
+    pub(crate) announced: BTreeSet<String>,
+    last_joined: LogTime,
+    last_changed: LogTime,
+    /// The first change that no summary has had.
+    waits_since: Option<LogTime>,
+    last_summary: LogTime,
+    summaries: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) key: Option<String>,
+}
+
+impl Group {
+    pub(crate) fn new(kind: GroupKind, key: Option<String>, now: LogTime) -> Self {
+        Self {
+            kind,
+            services: BTreeMap::new(),
+            announced: BTreeSet::new(),
+            last_joined: now,
+            last_changed: now,
+            waits_since: None,
+            last_summary: now,
+            summaries: 0,
+            key,
+        }
+    }
+
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Member> + Clone {
+        self.services.values().flat_map(|members| members.iter())
+    }
+
+    fn is_outage(&self) -> bool {
+        matches!(self.kind, GroupKind::Outage { .. })
+    }
+
+    pub(crate) fn is_consequence(&self, member: &Member) -> bool {
+        self.is_outage() && matches!(member.topic, Topic::NotProtected(_))
+    }
+
+    /// Whether a notice of this kind that begins now belongs here.
+    pub(crate) fn takes(&self, kind: &GroupKind, now: LogTime) -> bool {
+        self.kind == *kind && (self.is_outage() || self.is_young(now))
+    }
+
+    pub(crate) fn join(&mut self, service: &ServiceName, topic: &Topic, text: &str, now: LogTime) {
+        let members = self.services.entry(service.clone()).or_default();
+        // What ends and begins again between two summaries is no news, and must not make the group grow.
+        let earlier = members.iter().find(|it| it.topic == *topic);
+        let was_over = earlier.and_then(|it| it.was_over);
+        members.retain(|it| !it.is_over || it.topic.word() != topic.word());
+        members.reserve_exact(1);
+        members.push(Member {
+            topic: topic.clone(),
+            text: clip(text, QUOTE_LIMIT),
+            is_over: false,
+            was_over,
+        });
+        self.last_joined = now;
+        self.note_change(now);
+    }
+
+    fn open_member(&mut self, topic: &Topic) -> Option<&mut Member> {
+        let members = self.services.get_mut(topic.service()?)?;
+        members
+            .iter_mut()
+            .find(|it| it.topic == *topic && !it.is_over)
+    }
+
+    /// Ends a notice, if it is one of this group.
+    pub(crate) fn end(&mut self, topic: &Topic, now: LogTime) {
+        if let Some(member) = self.open_member(topic) {
+            member.is_over = true;
+            self.note_change(now);
+        }
+    }
+
+    /// Makes a notice news again, if it is one of this group.
+    pub(crate) fn repeat(&mut self, topic: &Topic, now: LogTime) {
+        if let Some(member) = self.open_member(topic) {
+            member.was_over = None;
+            self.summaries = 0;
+            self.note_change(now);
+        }
+    }
+
+    /// Whether a notice has joined it a moment ago.
+    pub(crate) fn is_young(&self, now: LogTime) -> bool {
+        now.since(self.last_joined) < SAME_WAVE
+    }
+
+    fn note_change(&mut self, now: LogTime) {
+        // What was left over from an earlier wave must not cut the gathering of this one short.
+        if now.since(self.last_changed) >= LONGEST_GATHERING {
+            self.waits_since = None;
+        }
+        self.last_changed = now;
+        self.waits_since.get_or_insert(now);
+    }
+
+    /// Notes a summary. Returns the words of the topics that it is about.
+    pub(crate) fn summarise(&mut self, occasion: Occasion, now: LogTime) -> BTreeSet<String> {
+        let is_included = |member: &&Member| match occasion {
+            Occasion::News | Occasion::Progress => member.has_changed(),
+            Occasion::Consequence => self.is_consequence(member),
+            Occasion::End => true,
+        };
+        let included = self.members().filter(is_included);
+        let words: BTreeSet<_> = included.map(|it| it.topic.word().to_owned()).collect();
+        for member in self
+            .services
+            .values_mut()
+            .flat_map(|members| members.iter_mut())
+        {
+            if words.contains(member.topic.word()) {
+                member.was_over = Some(member.is_over);
+            }
+        }
+        self.announced.extend(words.iter().cloned());
+        self.waits_since = None;
+        if occasion != Occasion::Consequence {
+            self.last_summary = now;
+            self.summaries = self.summaries.saturating_add(1);
+        }
+        words
+    }
+
+    /// The summary that is due. `expects_more`: further notices are about to begin. `may_end`: no relapse is to be feared.
+    pub(crate) fn due(&self, now: LogTime, expects_more: bool, may_end: bool) -> Option<Occasion> {
+        let quiet = now.since(self.last_changed);
+        let waited = now.since(self.waits_since.unwrap_or(self.last_changed));
+        let is_moving = self.is_moving();
+
+        // Services return as far apart as their probes are, and nobody waits for that message.
+        let patience = if self.kind == GroupKind::WayBack {
+            5
+        } else {
+            1
+        };
+        let has_settled = quiet >= QUIET * patience && !expects_more && !is_moving;
+        if !has_settled && waited < LONGEST_GATHERING * patience {
+            return None;
+        }
+
+        let mut open = self.members().filter(|it| !it.is_over);
+        let goes_on =
+            open.any(|it| !self.is_outage() || matches!(it.topic, Topic::RegionDown { .. }));
+        if !goes_on && may_end {
+            return Some(Occasion::End);
+        }
+
+        let mut changed = self
+            .members()
+            .filter(|it| it.has_changed() && !self.is_consequence(it));
+        if now.since(self.last_summary) >= self.pause() {
+            if changed.clone().any(Member::is_news) {
+                return Some(Occasion::News);
+            }
+            // The others will most likely end too, and then one message says it all.
+            if goes_on && changed.any(|it| quiet >= SAME_WAVE || it.is_switch() && !is_moving) {
+                return Some(Occasion::Progress);
+            }
+        }
+        let mut members = self.members();
+        let is_unsaid = members.any(|it| self.is_consequence(it) && it.is_news());
+        is_unsaid.then_some(Occasion::Consequence)
+    }
+
+    /// Whether it is an outage whose next summary is about to come.
+    pub(crate) fn is_changing_outage(&self, now: LogTime) -> bool {
+        self.is_outage() && (now.since(self.last_changed) < QUIET || self.is_moving())
+    }
+
+    fn is_moving(&self) -> bool {
+        self.members().any(|it| it.is_switch() && !it.is_over)
+    }
+
+    fn pause(&self) -> Duration {
+        let Some(updates) = self.summaries.checked_sub(1) else {
+            return Duration::ZERO;
+        };
+        let longest = if self.kind == GroupKind::Alarm {
+            SAME_WAVE
+        } else {
+            LONGEST_PAUSE
+        };
+        FIRST_PAUSE
+            .saturating_mul(3_u32.saturating_pow(updates))
+            .min(longest)
+    }
+}
+
+/// The key by which a pager knows a group. `number` tells apart those that are open together.
+pub(crate) fn group_key(kind: &GroupKind, number: u32) -> String {
+    let what = match kind {
+        GroupKind::Outage { region, .. } => &format!("outage/{region}"),
+        GroupKind::Alarm => "alarm",
+        GroupKind::WayBack => "way-back",
+        GroupKind::Topic(word) => word,
+        GroupKind::Aftermath => "aftermath",
+    };
+    format!("summary/{what}/{number}")
+}

@@ -1,0 +1,29 @@
+//! How a service is, and why. The findings come from it.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `service` | the status itself, from verdicts, decision and delivery |
+//! | `readiness`, `survivors`, `unanimity`, `step_defects` | whether traffic would move if the active region died now, also together with a node |
+//! | `explain`, `forecast`, `outlook` | why a switch comes or does not, and where traffic will go |
+//! | `switch`, `stakes`, `pointer` | a switch in words, what it may lose, and the command that a reason points to |
+//! | `drain` | how far a service has left a drained region |
+//! | `failure`, `warnings`, `dns_answers`, `watchdogs` | what probes, nameservers and watchdogs say |
+//! | `version` | the way to a newer cluster version |
+
+pub(crate) mod dns_answers;
+pub(crate) mod drain;
+pub(crate) mod explain;
+pub(crate) mod failure;
+pub(crate) mod forecast;
+pub(crate) mod outlook;
+pub(crate) mod pointer;
+pub(crate) mod readiness;
+pub(crate) mod service;
+pub(crate) mod stakes;
+pub(crate) mod step_defects;
+pub(crate) mod survivors;
+pub(crate) mod switch;
+pub(crate) mod unanimity;
+pub(crate) mod version;
+pub(crate) mod warnings;
+pub(crate) mod watchdogs;

@@ -1,0 +1,130 @@
+//! Where traffic will go if health stays as it is, and whether it could go home.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use quorate_rules::{Cause, Intent, Placement, Rule, Sentence, ServiceName, ServiceState};
+
+use crate::state::ClusterState;
+
+/// More moves in a row than any service needs: each of its regions leaves or joins, and changes its servers.
+const MOST_MOVES: usize = 64;
+
+/// An automatic switch that nothing but time holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ComingMove {
+    pub cause: Cause,
+    pub to: Placement,
+    /// The servers that join a region which has traffic already.
+    pub added: Vec<IpAddr>,
+    pub wait: Duration,
+}
+
+/// Whether a service can return to the first region of its file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Homecoming {
+    AtHome,
+    /// It is decided, and not over yet.
+    Moving,
+    Ready(Placement),
+    Held(String),
+}
+
+fn added_servers(service: &ServiceState, to: &Placement) -> Vec<IpAddr> {
+    let Some(from) = service.placement() else {
+        return vec![];
+    };
+    to.regions()
+        .flat_map(|region| from.dropped_in(region).difference(to.dropped_in(region)))
+        .copied()
+        .collect()
+}
+
+impl ClusterState {
+    /// Makes the due decisions on a copy, and adds those that wait for a known time then.
+    pub fn coming_moves(&self, name: &ServiceName) -> Vec<ComingMove> {
+        if self
+            .services()
+            .get(name)
+            .is_none_or(ServiceState::is_only_observed)
+        {
+            return vec![];
+        }
+        let mut copy = self.excerpt(name);
+        let mut moves = vec![];
+        for _ in 0..MOST_MOVES {
+            let Some(intent) = copy.due().pop() else {
+                break;
+            };
+            moves.extend(copy.coming_move(&intent));
+            if copy.rules.suppose_authorised(&intent).is_err() {
+                break;
+            }
+        }
+
+        let service = &copy.services()[name];
+        if service.pending().is_none() {
+            let wanted = copy.moves(service).wanted_switches();
+            let waiting = wanted.iter().filter_map(|intent| copy.coming_move(intent));
+            let mut waiting: Vec<_> = waiting.collect();
+            // Once the primary has moved, the other differences are others too.
+            if let Some(first) = waiting
+                .iter()
+                .position(|it| Some(&it.to.primary) != service.primary())
+            {
+                waiting.truncate(first + 1);
+            }
+            moves.append(&mut waiting);
+        }
+        moves
+    }
+
+    fn coming_move(&self, intent: &Intent) -> Option<ComingMove> {
+        let service = self.services().get(&intent.service)?;
+        let to = self
+            .planner(service)
+            .place(intent)
+            .ok()
+            .filter(|to| Some(to) != service.placement())?;
+        Some(ComingMove {
+            cause: intent.cause.clone(),
+            added: added_servers(service, &to),
+            to,
+            wait: self.wait_for_rules(intent)?,
+        })
+    }
+
+    /// Home must be as good as for an automatic failback, but a person waits for no `steady` and no window.
+    pub fn homecoming(&self, service: &ServiceState) -> Homecoming {
+        let (Some(home), Some(primary)) = (service.home(), service.primary()) else {
+            return Homecoming::Held(Sentence::NotAdopted.to_string());
+        };
+        let hold = match service.pending() {
+            Some(pending) if pending.to == *home => return Homecoming::Moving,
+            Some(pending) => Some(format!("a switch to {} runs its steps", pending.to)),
+            None if service.running_rollout().is_some() => {
+                Some("a rollout is under way".to_owned())
+            }
+            None if primary == home && service.delivery().origin().is_some() => {
+                return Homecoming::Moving;
+            }
+            None if primary == home => return Homecoming::AtHome,
+            None if service.is_only_observed() => {
+                Some("Quorate only observes this service".to_owned())
+            }
+            None => service
+                .drift()
+                .map(|what| format!("a record was changed outside Quorate: {what}")),
+        };
+
+        let intent = service.next_intent(home, Cause::Failback);
+        let mut results = self.check_rules(&intent).into_iter();
+        let blocking = results.find(|it| {
+            !it.permits() && !matches!(it.rule, Rule::Failback | Rule::Steady | Rule::Window)
+        });
+        match hold.or(blocking.map(|it| format!("{}: {}", it.rule, it.detail))) {
+            Some(why) => Homecoming::Held(why),
+            None => Homecoming::Ready(self.placer(service).placement_on(home, &intent.cause)),
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! The status of a service: one pure function of verdicts, decision and delivery.
+
+use quorate_rules::{
+    LeftToPerson, NoWrites, Phase, RegionName, Rule, Sentence, ServiceState, Stalled, State,
+    Subject, Verdict,
+};
+
+use crate::state::ClusterState;
+use crate::status::forecast::{blocked_by, forecast_rules, intent_to_explain};
+use crate::status::readiness::Readiness;
+
+/// How a service is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceStatus {
+    pub phase: Phase,
+    /// The primary of the decision in effect.
+    pub active: Option<RegionName>,
+    pub failover: FailoverStatus,
+    /// Why automatic switches are stopped.
+    pub frozen: Option<Sentence>,
+    /// What others made of the records, and why Quorate leaves it so.
+    pub drift: Option<String>,
+    /// Why users may not get what was decided.
+    pub stalled: Option<Stalled>,
+    pub no_writes: Option<NoWrites>,
+    /// Whether traffic would move if the active region died now.
+    pub readiness: Readiness,
+}
+
+/// Whether traffic must leave the active region, and can.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FailoverStatus {
+    /// The last verdict on the active region was not "down".
+    NotNeeded,
+    /// It is down, and the leader is about to decide, or runs the steps of its decision.
+    Due,
+    /// It or one of its servers is down, and this rule keeps that in the records.
+    Blocked(Rule),
+    /// It was down, and too few sites agree now, as after an election.
+    Unknown,
+}
+
+impl FailoverStatus {
+    pub fn blocked_by(self) -> Option<Rule> {
+        match self {
+            Self::Blocked(rule) => Some(rule),
+            Self::NotNeeded | Self::Due | Self::Unknown => None,
+        }
+    }
+}
+
+impl ClusterState {
+    pub fn status(&self, service: &ServiceState) -> ServiceStatus {
+        ServiceStatus {
+            phase: service.phase(),
+            active: service.primary().cloned(),
+            failover: failover_status(self, service),
+            frozen: self.checks(service).why_frozen(),
+            drift: self.drift(service),
+            stalled: self.sequencer(service).stalled(),
+            no_writes: self.no_writes(service),
+            readiness: self.readiness(service),
+        }
+    }
+
+    /// What others made of the records, and why Quorate leaves it so.
+    pub(crate) fn drift(&self, service: &ServiceState) -> Option<String> {
+        let drift = service.drift()?;
+        Some(match self.planner(service).answer_outside_change() {
+            Some(Err(why @ LeftToPerson::Blocked { .. })) => {
+                match self.switch_command(service, service.primary()?) {
+                    Some(command) => format!("{drift}; {why}; `{command}` writes the record again"),
+                    None => format!("{drift}; {why}"),
+                }
+            }
+            Some(Err(why)) => format!("{drift}; {why}"),
+            Some(Ok(_)) | None => drift,
+        })
+    }
+}
+
+pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus {
+    let Some(active) = service.dead_active_region() else {
+        return status_of_servers(rules, service);
+    };
+    if service.verdict(active) != Verdict::Down {
+        return FailoverStatus::Unknown;
+    }
+    if service.pending().is_some() {
+        return FailoverStatus::Due;
+    }
+    let intent = intent_to_explain(rules, service, None);
+    match intent.and_then(|intent| blocked_by(&forecast_rules(rules, service, &intent))) {
+        Some(rule) => FailoverStatus::Blocked(rule),
+        None => FailoverStatus::Due,
+    }
+}
+
+/// A dead server that is kept in the records is an alarm, as a dead region is (invariant 24).
+fn status_of_servers(rules: &State, service: &ServiceState) -> FailoverStatus {
+    let Some((region, address)) = service.dead_server_with_traffic() else {
+        return FailoverStatus::NotNeeded;
+    };
+    let mut wanted = rules.moves(service).wanted_switches().into_iter();
+    let change = wanted.find(|it| {
+        it.cause.powers().subject == Subject::Servers && it.cause.region() == Some(region)
+    });
+    let is_undecided = service
+        .address_verdict(region, address)
+        .is_some_and(|it| it.verdict == Verdict::Undecided);
+    match change.map(|intent| rules.checks(service).blocking_rule(&intent)) {
+        Some(Some(result)) => FailoverStatus::Blocked(result.rule),
+        Some(None) if service.pending().is_some() => FailoverStatus::Blocked(Rule::Addresses),
+        None if is_undecided => FailoverStatus::Unknown,
+        None if service.is_unconfirmed() => FailoverStatus::Blocked(Rule::Frozen),
+        Some(None) | None => FailoverStatus::NotNeeded,
+    }
+}

@@ -1,0 +1,100 @@
+//! Whether the gates and steps of a failover would work, by the nodes' checks.
+
+use quorate_rules::{NoWrites, NodeId, RegionName, ServiceName, ServiceState, WriterObstacle};
+
+use crate::state::ClusterState;
+
+/// Why steps would hold a failover.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum StepDefect {
+    #[error("a switch runs its steps")]
+    Pending(ServiceName),
+    #[error(
+        "a failover waits for a person's approval, unless the policy has promotion = \"automatic\""
+    )]
+    NeedsApproval,
+    #[error(transparent)]
+    Watchdog(WriterObstacle),
+    #[error(transparent)]
+    NoWrites(NoWrites),
+    #[error("the nodes have not checked the gates and steps yet")]
+    Unchecked,
+    #[error("a check for a switch to {to} fails at node {node}: {why}")]
+    Fails {
+        service: ServiceName,
+        node: NodeId,
+        to: RegionName,
+        why: String,
+    },
+}
+
+impl ClusterState {
+    /// A failover may choose any of the `standbys`, and any node may lead it. So each of them counts.
+    pub(crate) fn step_defects(
+        &self,
+        service: &ServiceState,
+        standbys: &[&RegionName],
+    ) -> Vec<StepDefect> {
+        let file = service.config();
+        if service.pending().is_some() {
+            return vec![StepDefect::Pending(file.name.clone())];
+        }
+        let mut defects = Vec::from_iter(self.no_writes(service).map(StepDefect::NoWrites));
+        if !file.has_steps() && file.gates.is_empty() || service.is_only_observed() {
+            return defects;
+        }
+
+        let now = self.log_time();
+        for region in service
+            .primary()
+            .into_iter()
+            .chain(standbys.iter().copied())
+        {
+            let obstacle = if file.needs_watchdog() && !service.has_watchdog(region, now) {
+                Some(service.no_watchdog(region))
+            } else {
+                service.obstacle_to_fence(region, now)
+            };
+            defects.extend(obstacle.map(StepDefect::Watchdog));
+        }
+        let of_nodes = self
+            .voters()
+            .keys()
+            .filter_map(|node| self.failed_check(*node, service, standbys));
+        defects.extend(of_nodes.min_by_key(|defect| *defect == StepDefect::Unchecked));
+        if file.promotes() && !file.policy.promotion.is_automatic() {
+            defects.push(StepDefect::NeedsApproval);
+        }
+        defects
+    }
+
+    fn failed_check(
+        &self,
+        node: NodeId,
+        service: &ServiceState,
+        standbys: &[&RegionName],
+    ) -> Option<StepDefect> {
+        let name = &service.config().name;
+        let self_check = self
+            .electorate()
+            .live_observations(node)?
+            .self_check
+            .as_ref();
+        let checks = self_check.and_then(|it| it.actions.get(name));
+        let Some(checks) = checks
+            .filter(|it| it.revision == service.revision() && Some(&it.from) == service.writer())
+        else {
+            return Some(StepDefect::Unchecked);
+        };
+        let (to, why) = checks
+            .failures
+            .iter()
+            .find(|(to, _)| standbys.contains(to))?;
+        Some(StepDefect::Fails {
+            service: name.clone(),
+            node,
+            to: to.clone(),
+            why: why.clone(),
+        })
+    }
+}
