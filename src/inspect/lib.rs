@@ -275,7 +275,7 @@ pub struct InspectContext {
 #[derive(Debug, Default)]
 pub struct InspectedServices {
     all: Vec<ServiceState>,
-    /// As [`State::resolver_seconds`].
+    /// As [`ClusterState::resolver_seconds`].
     resolver_seconds: BTreeMap<ServiceName, u32>,
 }
 

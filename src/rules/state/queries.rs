@@ -32,7 +32,7 @@ impl State {
             .check_intent(stamp, intent)
     }
 
-    /// As [`Checks::check_rules`]. Empty if there is no such service.
+    /// As [`Checks::check_rules`](crate::Checks::check_rules). Empty if there is no such service.
     pub fn check_rules(&self, intent: &Intent) -> Vec<RuleResult> {
         let service = self.services.get(&intent.service);
         service.map_or_else(Vec::new, |service| self.checks(service).check_rules(intent))

@@ -1,4 +1,4 @@
-//! Makes states equal that differ only in what no rule reads, so that a model has fewer to check.
+//! For models and scenarios. A model makes states equal that differ only in what no rule reads, so that it has fewer to check.
 
 use crate::decision::evidence::Evidence;
 use crate::decision::switch::Switch;
@@ -162,7 +162,10 @@ impl State {
 
     /// Changes the file of `app` and its text, as if they had always been so.
     pub fn suppose_file(&mut self, change: impl FnOnce(&mut Service, &mut String)) {
-        let app = self.services.get_mut("app").unwrap();
+        let app = self
+            .services
+            .get_mut("app")
+            .expect("the scenario has this service");
         let (mut config, mut source) = (app.config().clone(), app.source().to_owned());
         change(&mut config, &mut source);
         let mut file = AppliedFile::new(&config, &source, app.revision());
@@ -182,7 +185,11 @@ impl State {
     }
 
     pub fn suppose_history(&mut self, name: &str, change: impl FnOnce(&mut Vec<Switch>)) {
-        self.services.get_mut(name).unwrap().past.rewrite(change);
+        self.services
+            .get_mut(name)
+            .expect("the scenario has this service")
+            .past
+            .rewrite(change);
     }
 
     /// Whether a new count gives the same verdicts.

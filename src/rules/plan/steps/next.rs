@@ -12,13 +12,17 @@ use crate::model::action::{ActionCall, RuleOutcome};
 use crate::model::names::{LogTime, StepName};
 use crate::model::step::{InOutage, Promotion, StepPhase, Work};
 use crate::plan::moves::Moves;
-use crate::plan::steps::commits::COMMIT_TTL;
+use crate::plan::steps::commits::{COMMIT_TTL, NoWrites};
 use crate::plan::steps::moves::{
     Advance, ELECTION_DOUBT, NextMove, StepHold, StepWait, WATCHDOG_PATIENCE,
 };
-use crate::service::grants::LeaseKind;
+use crate::service::grants::{LeaseKind, NoLease};
 use crate::service::state::ServiceState;
 use crate::writer::lease::with_margin;
+use crate::writer::roster::RosterMember;
+
+/// A watchdog that has missed a report is the likelier cause than what it said last.
+const OVERDUE_AFTER: Duration = Duration::from_secs(7);
 
 /// What comes next in the steps of one service.
 #[derive(Debug, Clone, Copy)]
@@ -97,6 +101,28 @@ impl<'a> Sequencer<'a> {
             })
         } else {
             NextMove::Wait(StepWait::Commit(procedure.to.clone()))
+        }
+    }
+
+    pub fn why_no_commit(&self) -> NoWrites {
+        let service = self.service;
+        let now = self.checks.now;
+        let Some(primary) = service.primary() else {
+            return NoWrites::NoLease(NoLease::NotAdopted);
+        };
+        let mut faults = service
+            .roster
+            .running_in(primary, now)
+            .filter_map(RosterMember::fault);
+        match service.grant_lease(LeaseKind::Writer, primary, now) {
+            Err(NoLease::Waiting(region, _)) => NoWrites::FirstLease(region),
+            Err(why) => NoWrites::NoLease(why),
+            Ok(_) if !service.saw_watchdog(primary, OVERDUE_AFTER, now) => {
+                NoWrites::Silent(primary.clone())
+            }
+            Ok(_) => faults
+                .next()
+                .map_or_else(|| NoWrites::NoCommit(primary.clone()), NoWrites::Fault),
         }
     }
 

@@ -46,7 +46,7 @@ pub enum Form {
     /// `history`.
     #[default]
     Plain,
-    /// `packed_history`: each switch's [bytes](super::ended), [packed](crate::model::packed).
+    /// `packed_history`: each switch's bytes (see `ended`), packed (see `model::packed`).
     Packed,
     /// `history_digest`.
     Digest,
