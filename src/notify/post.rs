@@ -20,12 +20,7 @@ impl Channel {
         };
         // A notice is sent when one recipient has it. A test must reach all.
         if let Target::Email(mailer) = &self.config().target {
-            let refusals = mailer.send(cluster, &end).await?;
-            return if refusals.is_empty() {
-                Ok(())
-            } else {
-                Err(SendError::Refused(refusals.join("; ")))
-            };
+            return mailer.test(cluster, &end).await;
         }
         self.send(cluster, &[end]).await
     }
@@ -99,15 +94,7 @@ impl Channel {
                     .header("Priority", priority)
                     .body(text)
             }
-            Target::Email(mailer) => {
-                for refusal in mailer.send(cluster, first).await? {
-                    tracing::warn!(
-                        channel = self.name,
-                        "a recipient misses a notice: {refusal}"
-                    );
-                }
-                return Ok(());
-            }
+            Target::Email(mailer) => return mailer.send(cluster, first).await,
             Target::Webhook { url, secret } => {
                 let body = json!({ "cluster": cluster, "notice": first }).to_string();
                 let signature = signature::signature(secret.expose(), http::now(), &body);

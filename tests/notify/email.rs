@@ -1,5 +1,7 @@
 //! The channel `email`, with the settings of its guide.
 
+use std::time::Duration;
+
 use quorate::config;
 use quorate::notify::{Encryption, MailServer, Message, SendError};
 use serde_json::json;
@@ -183,6 +185,45 @@ async fn only_a_permanent_answer_to_the_mail_refuses_a_notice() {
         );
         assert!(error.to_string().ends_with(end), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_recipient_that_is_put_off_gets_its_mails_later_and_in_order() {
+    const OPS: &str = "RCPT TO:<ops@example.com>";
+    const ADA: &str = "RCPT TO:<ada@example.com>";
+    let dir = tempfile::tempdir().unwrap();
+    let tls = certify(dir.path(), &["127.0.0.1"]);
+    let heard = Heard::default();
+    let server = fake(Some(tls), (ADA, 451), heard.clone()).await;
+    let settings = settings(dir.path(), server.address.port()) + "tls = 'implicit'";
+    let channel = channels(&settings, "").remove(0);
+    for key in ["first", "second"] {
+        let message = Message {
+            key: key.to_owned(),
+            ..message(false)
+        };
+        channel
+            .send(&"prod".parse().unwrap(), &[message])
+            .await
+            .unwrap();
+    }
+
+    let story = || -> Vec<String> {
+        let lines = heard.lock().unwrap().clone().into_iter();
+        lines
+            .filter(|line| line.starts_with("RCPT") || line.starts_with("Message-ID"))
+            .collect()
+    };
+    let first = "Message-ID: <quorate.first@example.com>";
+    let second = "Message-ID: <quorate.second@example.com>";
+    let wanted = [OPS, ADA, first, OPS, second, ADA, first, ADA, second];
+    let arrival = async {
+        while story().len() < wanted.len() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let _ = tokio::time::timeout(Duration::from_mins(1), arrival).await;
+    assert_eq!(story(), wanted);
 }
 
 #[test]

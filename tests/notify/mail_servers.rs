@@ -118,6 +118,7 @@ impl Mailpit {
 pub type Heard = Arc<Mutex<Vec<String>>>;
 
 /// Offers no STARTTLS. Answers the command `refusal.0` with the code `refusal.1` and the line itself.
+/// If `refusal.0` is a whole line, it refuses that only the first time.
 pub async fn fake(tls: Option<TlsAcceptor>, refusal: (&'static str, u16), heard: Heard) -> Server {
     serve(move |stream| {
         let tls = tls.clone();
@@ -141,9 +142,10 @@ async fn converse(
     let mut lines = BufReader::new(stream).lines();
     lines.get_mut().write_all(b"220 fake\r\n").await?;
     while let Some(line) = lines.next_line().await? {
+        let is_refused_once = line == refused && !heard.lock().unwrap().contains(&line);
         heard.lock().unwrap().push(line.clone());
         let answer = match line.split(' ').next().unwrap() {
-            command if command == refused => &format!("{code} no: {line}\r\n"),
+            command if command == refused || is_refused_once => &format!("{code} no: {line}\r\n"),
             "EHLO" => "250-fake\r\n250 AUTH PLAIN LOGIN\r\n",
             "AUTH" => "235 ok\r\n",
             "DATA" => "354 go on\r\n",

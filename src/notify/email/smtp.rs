@@ -8,6 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use lettre::Address;
 use lettre::transport::smtp::Error;
 use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{
@@ -24,8 +25,15 @@ use quorate_rules::excerpt;
 /// The longest wait for a connection or an answer. After a silent address, it leaves time for the next one.
 const STEP_TIMEOUT: Duration = Duration::from_secs(7);
 
-/// After a success: why the server refused some recipients.
-type Outcome = Result<Vec<String>, SendError>;
+/// A recipient for whom the server takes no mail.
+pub(super) struct Rejection {
+    pub recipient: Address,
+    pub why: String,
+    pub is_temporary: bool,
+}
+
+/// After a success, all other recipients have the mail.
+type Outcome = Result<Vec<Rejection>, SendError>;
 
 pub(super) struct Client {
     pub settings: MailSettings,
@@ -45,12 +53,12 @@ impl Client {
         Ok(Self { settings, tls })
     }
 
-    pub fn deliver(&self, mail: &[u8], reply: oneshot::Sender<Outcome>) {
+    pub fn deliver(&self, mail: &[u8], recipients: &[Address], reply: oneshot::Sender<Outcome>) {
         match self.connect() {
             Ok(mut connection) => {
                 let outcome = self
                     .log_in(&mut connection)
-                    .and_then(|()| self.submit(&mut connection, mail, &reply));
+                    .and_then(|()| self.submit(&mut connection, mail, recipients, &reply));
                 // The caller does not wait for the answer to QUIT, which changes nothing.
                 drop(reply.send(outcome));
                 connection.abort();
@@ -93,6 +101,7 @@ impl Client {
         &self,
         connection: &mut SmtpConnection,
         mail: &[u8],
+        recipients: &[Address],
         caller: &oneshot::Sender<Outcome>,
     ) -> Outcome {
         let sender = &self.settings.from.0.email;
@@ -101,19 +110,23 @@ impl Client {
             .map_err(|error| self.unavailable(&format!("sending from {sender}"), &error))?;
 
         // One closed mailbox must not keep an alarm from the others.
-        let mut refusals = vec![];
-        for recipient in self.settings.to.iter().map(|to| &to.0.email) {
+        let mut rejections = vec![];
+        for recipient in recipients {
             if let Err(error) = connection.command(Rcpt::new(recipient.clone(), vec![])) {
                 let why = self.describe(&format!("sending to {recipient}"), &error);
                 if error.status().is_none() {
                     return Err(SendError::Unavailable(why));
                 }
-                refusals.push(why);
+                rejections.push(Rejection {
+                    recipient: recipient.clone(),
+                    why,
+                    is_temporary: error.is_transient(),
+                });
             }
         }
         // A caller that has given up will send the mail again.
-        if refusals.len() == self.settings.to.len() || caller.is_closed() {
-            return Err(SendError::Unavailable(refusals.join("; ")));
+        if rejections.len() == recipients.len() || caller.is_closed() {
+            return Ok(rejections);
         }
 
         let step = "sending the mail";
@@ -121,7 +134,7 @@ impl Client {
             .command(Data)
             .map_err(|error| self.unavailable(step, &error))?;
         match connection.message(mail) {
-            Ok(_) => Ok(refusals),
+            Ok(_) => Ok(rejections),
             Err(error) if error.is_permanent() => {
                 Err(SendError::Refused(self.describe(step, &error)))
             }

@@ -1,0 +1,114 @@
+//! The mails that a server has put off for single recipients, as with greylisting.
+//!
+//! The channel's queue goes on meanwhile, because one full mailbox must not keep an alarm from the others. So these mails are only in
+//! the memory of the node that sent them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use lettre::Address;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use super::{Mailer, smtp::Rejection};
+use crate::SendError;
+
+/// The first pause before a mail is sent again, and the longest.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_mins(5));
+const LONGEST_WAIT: Duration = Duration::from_hours(24);
+/// How many mails wait for one recipient. Beyond that, the oldest ones are given up.
+const MAILS_LIMIT: usize = 100;
+
+#[derive(Clone)]
+struct Waiting {
+    mail: Arc<[u8]>,
+    since: Instant,
+}
+
+/// A recipient is in it for as long as a task sends its mails.
+#[derive(Default)]
+pub(super) struct Backlog(Mutex<BTreeMap<Address, VecDeque<Waiting>>>);
+
+impl Backlog {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Address, VecDeque<Waiting>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn has_mail_for(&self, recipient: &Address) -> bool {
+        self.lock().contains_key(recipient)
+    }
+
+    /// Returns whether it is the first one.
+    fn add(&self, recipient: &Address, mail: Arc<[u8]>) -> bool {
+        let mut all = self.lock();
+        let is_first = !all.contains_key(recipient);
+        let mails = all.entry(recipient.clone()).or_default();
+        mails.push_back(Waiting {
+            mail,
+            since: Instant::now(),
+        });
+        if mails.len() > MAILS_LIMIT {
+            // The first one may be on its way.
+            mails.remove(1);
+            warn!(%recipient, "a recipient misses a notice: too many wait for it");
+        }
+        is_first
+    }
+
+    /// Takes the first mail off, and returns the next.
+    fn advance(&self, recipient: &Address) -> Option<Waiting> {
+        let mut all = self.lock();
+        let mails = all.get_mut(recipient)?;
+        mails.pop_front();
+        let next = mails.front().cloned();
+        if next.is_none() {
+            all.remove(recipient);
+        }
+        next
+    }
+}
+
+impl Mailer {
+    /// Sends a mail to one recipient later, after those that wait already.
+    pub(super) fn put_off(&self, recipient: Address, mail: Arc<[u8]>) {
+        if self.backlog.add(&recipient, mail.clone()) {
+            let since = Instant::now();
+            tokio::spawn(self.clone().catch_up(recipient, Waiting { mail, since }));
+        }
+    }
+
+    async fn catch_up(self, recipient: Address, mut waiting: Waiting) {
+        let mut pause = PAUSES.0;
+        loop {
+            sleep(pause).await;
+            let sent = self
+                .deliver(waiting.mail.clone(), vec![recipient.clone()])
+                .await;
+            let (why, may_pass) = match sent.map(|rejections| rejections.into_iter().next()) {
+                Ok(None) => (None, false),
+                Ok(Some(Rejection {
+                    why, is_temporary, ..
+                })) => (Some(why), is_temporary),
+                Err(SendError::Unavailable(why)) => (Some(why), true),
+                Err(SendError::Refused(why)) => (Some(why), false),
+            };
+            if may_pass && waiting.since.elapsed() < LONGEST_WAIT {
+                pause = (pause * 2).clamp(PAUSES.0, PAUSES.1);
+                continue;
+            }
+
+            match why {
+                Some(why) => warn!(%recipient, "a recipient misses a notice: {why}"),
+                None => {
+                    info!(%recipient, "a recipient has got a notice that its server had put off")
+                }
+            }
+            let Some(next) = self.backlog.advance(&recipient) else {
+                return;
+            };
+            waiting = next;
+            pause = Duration::ZERO;
+        }
+    }
+}
