@@ -43,6 +43,8 @@
 //! | Which notices become one message? | `telling/notices/grouping.rs`, `notify/audience.rs` |
 //! | What is wrong, and how badly? | `telling/findings/kinds`: how each begins and ends; their order: `telling/findings/condition.rs` |
 //! | What comes first on the page and in `status`? | `api/summary`; what a node without a quorum says: `api/node_findings.rs` |
+//! | What do users get, and does it work? | `telling/status/users.rs` |
+//! | Which command does a finding advise? | `telling/findings/advice.rs` |
 //! | Where does the status come from? | `telling/status/service.rs` |
 //! | When is a service protected? | `telling/status/readiness.rs`; `node/record_checks` checks each node's rights |
 //! | When may the leader send a write, and when does it withdraw a switch? | `leader/lease.rs`, `leader/proposals.rs` |
@@ -172,6 +174,7 @@
 //!    and fresh. Where the policy has a tolerance, the quorum may instead see `from` exceed it, and `to` clean. A `from`
 //!    that has too few live servers counts as down. Each region or address that
 //!    leaves or joins a set needs such a quorum too, but a region that takes over in part also leaves out its undecided addresses.
+//!    A server that has never passed leaves if a quorum sees it fail, and a neighbour has passed. It makes no region down.
 //!    The exception is a *spread*: with `overload = "spread"`, targets that have died in turn get traffic for a while without a quorum's "up".
 //! 4. Silent or expired is never down. Nor is blind, unless the site has reached the region since its controls began to fail.
 //! 5. A record is never emptied, and never gets a value that belongs to no region. The shares of a rollout add up to all traffic.
@@ -179,7 +182,8 @@
 //! 6. A write of a superseded epoch never lasts: the provider refuses it (grades A and B), or the leader finds and corrects it (grade C).
 //!    At grade C, one that takes longer than the provider's longest request, and leaves the fence alone, can count as drift.
 //! 7. What was acknowledged survives `kill -9` of any minority and the power loss of all nodes.
-//! 8. Equal logs give equal states: the state hash at an index is the same on every node.
+//! 8. Equal logs give equal states: the state hash at an index is the same on every node. From cluster version 2 on, it leaves out
+//!    notices and incidents.
 //! 9. While a majority is connected, `from` is dead for a majority of sites and another region is up, DNS switches within the time
 //!    that the policy implies, and that the steps take, unless a hold of invariant 12 applies.
 //! 10. A leader lost at any moment of a switch costs time. It never causes a second epoch, a half-written record or a stuck service.
@@ -197,8 +201,8 @@
 //!     overrode the rule. What counts is where traffic is, not the decision before. A spread may add what is down, but nothing drained.
 //! 16. Each record converges to the decision in effect while its own provider works, whatever other records and providers do. What
 //!     people changed, observe mode and a restore that nobody has confirmed are the exceptions.
-//! 17. Nothing reports success that did not happen. While a nameserver answers a dead region for longer than the policy allows, an
-//!     alarm is on. A notice ends only when its condition is known to be over.
+//! 17. Nothing reports success that did not happen. While a nameserver answers something dead or degraded, the status says so,
+//!     and after the time that the policy allows, an alarm is on. A notice ends only when its condition is known to be over.
 //! 18. No two regions hold the lease for jobs at once. Outside a change of the primary, that region can get it from any majority.
 //! 19. If a service is protected, no fault is younger than a period of the checks, and its active region dies, traffic moves within the
 //!     time of invariant 9. Unless the service is at risk, that also holds if one node dies with the region.

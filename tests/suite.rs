@@ -3,6 +3,7 @@
 //! One binary, so that it is linked once. `tests/run.sh dns` runs one folder, `tests/README.md` is the guide.
 
 mod actions;
+mod advice;
 mod checkers;
 mod cli;
 mod cluster;

@@ -67,7 +67,7 @@ fn check(rule: Rule) {
     );
 }
 
-fn collect(directory: &Path, files: &mut Vec<PathBuf>) {
+pub fn collect(directory: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
@@ -79,7 +79,7 @@ fn collect(directory: &Path, files: &mut Vec<PathBuf>) {
 }
 
 /// The lines of code with their numbers: without comments, and without the items that only tests have.
-fn code<'t>(name: &str, text: &'t str) -> Vec<(usize, &'t str)> {
+pub fn code<'t>(name: &str, text: &'t str) -> Vec<(usize, &'t str)> {
     if name.ends_with("/tests.rs") || name.contains("/tests/") || name.starts_with("tests/") {
         return Vec::new();
     }

@@ -27,8 +27,8 @@ use quorate_telling::ClusterState;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {
     #[error(
-        "this node is in no cluster yet: to add it to one, run `quoratectl member add` at that cluster's nodes; for a new cluster, \
-         run `quoratectl member init`"
+        "this node is in no cluster yet: to add it to one, run `quoratectl member add ID=SITE@HOST:PORT` at that cluster's nodes; for a new cluster, \
+         run `quoratectl member init ID=SITE@HOST:PORT`"
     )]
     NotInitialised,
     #[error("the cluster is initialised already")]

@@ -3,7 +3,7 @@
 use crate::standing::Standing;
 use quorate_proto::v1::{ListMembersResponse, MemberHealth, MemberRole, MemberStatus};
 use quorate_rules::Topic;
-use quorate_telling::{ClusterState, Finding, FindingKind, Pointer};
+use quorate_telling::{Advice, ClusterState, Finding, FindingKind, Pointer};
 
 /// The worst first.
 pub fn of_cluster(
@@ -53,15 +53,15 @@ fn ill_health(member: &MemberStatus) -> Option<Finding> {
             let error = member.write_errors.first()?.clone();
             Finding::about(topic, format!("node {} cannot write", member.id))
                 .because(error)
-                .with_command("provider check")
+                .with_command(Advice::CheckProviders)
         }
-        _ => Finding::about(topic, &member.problem).with_command("member list"),
+        _ => Finding::about(topic, &member.problem).with_command(Advice::MemberList),
     })
 }
 
 fn expiry(member: &MemberStatus) -> Option<Finding> {
     member.certificate_expires?;
-    let pointer = Pointer::after(',', "member list");
+    let pointer = Pointer::after(',', &Advice::MemberList);
     let text = format!(
         "the certificate of node {} expires soon: renew it with `quoratectl pki renew DIR`{pointer}",
         member.id
@@ -69,7 +69,7 @@ fn expiry(member: &MemberStatus) -> Option<Finding> {
     Some(
         Finding::about(Topic::Certificate(member.id), text)
             .pointing([pointer])
-            .with_command("member list"),
+            .with_command(Advice::MemberList),
     )
 }
 
@@ -77,7 +77,7 @@ fn no_leader(members: &ListMembersResponse) -> Finding {
     let lack = Lack::of(members);
     Finding::new(FindingKind::NO_LEADER, None, "", lack.headline())
         .because(lack.cause())
-        .with_command("member list")
+        .with_command(Advice::MemberList)
 }
 
 /// Why this node has no leader that can commit.
@@ -150,7 +150,7 @@ impl<'a> Lack<'a> {
     fn cause(&self) -> String {
         match self {
             Self::Cluster => {
-                "run `quoratectl member init` for a new cluster, or `quoratectl member add` at the nodes of an existing one".to_owned()
+                "run `quoratectl member init ID=SITE@HOST:PORT` for a new cluster, or `quoratectl member add ID=SITE@HOST:PORT` at the nodes of an existing one".to_owned()
             }
             Self::Connections { voters, connected } => format!(
                 "this node reaches {connected} of {voters} voting nodes, itself included, and {} are needed. \

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::convert;
 use quorate_proto::v1;
 use quorate_rules::ServiceName;
-use quorate_telling::{Finding, FindingKind};
+use quorate_telling::{Advice, Finding, FindingKind};
 
 const NO_QUORUM: &str = "no quorum confirms what this node knows";
 
@@ -67,7 +67,7 @@ impl Standing {
             Self::Retired(_) => FindingKind::RETIRED,
             Self::Current | Self::Stale => FindingKind::NO_LEADER,
         });
-        finding.with_command("status")
+        finding.with_command(Advice::Status)
     }
 }
 

@@ -17,7 +17,7 @@ use quorate_proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, Mem
 use quorate_rules::{Site, Version, is_host_and_port};
 
 /// What a person may do with a node that knows no members.
-const NO_MEMBERS: &str = "This node is in no cluster yet. `quoratectl member init` forms a new one. To join one that exists, the node needs an id \
+const NO_MEMBERS: &str = "This node is in no cluster yet. `quoratectl member init ID=SITE@HOST:PORT` forms a new one. To join one that exists, the node needs an id \
      that was never used there: see `quoratectl member add --help`.\n";
 
 /// `ID=SITE@HOST:PORT`.
@@ -233,7 +233,7 @@ async fn init(
         let why = format!(
             "the cluster is initialised already: {node} is in cluster {cluster} with {count} members"
         );
-        let hint = "add a node to it with `quoratectl member add`, or with `member replace` in the place of a lost one";
+        let hint = "add a node to it with `quoratectl member add ID=SITE@HOST:PORT`, or with `member replace` in the place of a lost one";
         return Err(Failure::new(Exit::Refused, why)
             .reason("ALREADY_INITIALISED")
             .hint(hint));
@@ -372,7 +372,7 @@ fn members(members: &[MemberStatus]) -> String {
         .count();
     if (1..3).contains(&voters) {
         text += &format!(
-            "with {voters} of 3 voters, nothing switches once a node fails: add nodes with `quoratectl member add`, then `member promote`\n"
+            "with {voters} of 3 voters, nothing switches once a node fails: add nodes with `quoratectl member add ID=SITE@HOST:PORT`, then `member promote`\n"
         );
     }
     for member in members {

@@ -60,7 +60,7 @@ pub enum Command {
     },
     /// Has the cluster refuse all certificates of a person or node at once, also over open connections
     #[command(
-        after_help = "A member's certificate is refused once `quoratectl member remove` or `replace` removed it.\n\n\
+        after_help = "A member's certificate is refused once `quoratectl member remove ID` or `replace` removed it.\n\n\
         Examples:\n  quoratectl pki revoke --person bob --reason 'laptop stolen'\n  quoratectl pki revoke --node-id 7"
     )]
     Revoke {

@@ -100,7 +100,7 @@ fn describe_undrain(region: &RegionName, answer: &v1::UndrainRegionResponse) -> 
     let mut text = drain::describe_end(&target, answer.was_drained, &answer.returning);
     if answer.was_drained && !answer.staying_away.is_empty() {
         text += &format!(
-            "  staying away until `quoratectl switch home`, or `switch start SERVICE --to {region}`: {}\n",
+            "  staying away until `quoratectl switch home SERVICE`, or `switch start SERVICE --to {region}`: {}\n",
             answer.staying_away.join(", ")
         );
     }

@@ -251,7 +251,9 @@ fn with_flag(message: &str) -> String {
 /// What to do about a refusal. `rule` is the one that blocks a switch.
 fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
     Some(match (code, reason) {
-        (_, "NOT_INITIALISED") => "form the cluster once with `quoratectl member init`",
+        (_, "NOT_INITIALISED") => {
+            "form the cluster once with `quoratectl member init ID=SITE@HOST:PORT`"
+        }
         (_, "RULE") if rule == Rule::CandidateUp.as_str() => {
             "wait until it is up; `--override candidate-up` switches all the same, and freezes the service if the region is down"
         }

@@ -76,7 +76,7 @@ impl Rehearsal<'_> {
         findings.extend(
             rules
                 .iter()
-                .map(|result| DrillFinding::of_cluster(rule(result))),
+                .map(|result| DrillFinding::of_cluster(rule(result, self.intent))),
         );
         findings.extend(self.probes());
         findings.extend(self.steps());
@@ -438,7 +438,7 @@ fn probe(region: &RegionName, probes: &[ProbeResult], context: &str) -> Finding 
 }
 
 /// A rule's result as a finding, with what to do about it.
-fn rule(result: &RuleResult) -> Finding {
+fn rule(result: &RuleResult, intent: &Intent) -> Finding {
     if result.permits() {
         return Finding::pass(result.rule.as_str(), result.detail.to_string());
     }
@@ -449,7 +449,8 @@ fn rule(result: &RuleResult) -> Finding {
                 .to_owned()
         }
         Rule::CandidateUp | Rule::CandidateClean => "repair the region, or drill another with --to".to_owned(),
-        rule => format!("`quoratectl switch start … --override {rule}`, if you know better"),
+        // Whoever rehearses wants no switch, least of all one against a rule.
+        _ => format!("`quoratectl explain {} --to {}` says more", intent.service, intent.to),
     };
     let detail = match result.outcome {
         RuleOutcome::Unknown => format!(

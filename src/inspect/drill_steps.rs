@@ -45,7 +45,7 @@ impl Rehearsal<'_> {
             WATCHDOG,
             format!("{region} has no watchdog, so its writes would not stop with its lease"),
             format!(
-                "run `quoratectl lease run {} {region} --watchdog …` beside its database",
+                "run `quoratectl lease run {} {region} --watchdog -- PROGRAM` beside its database",
                 self.intent.service
             ),
         )

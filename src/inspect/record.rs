@@ -207,7 +207,7 @@ impl RecordInspection<'_> {
                     found.ttl,
                     cached(found.ttl)
                 ),
-                "the next switch sets it; `quoratectl service apply` does at once when the file changes",
+                "the next switch sets it; `quoratectl service apply FILE` does at once when the file changes",
             ),
             Some(found) if found.ttl != published => Finding::pass(
                 subject::TTL,
@@ -308,7 +308,7 @@ impl RecordInspection<'_> {
             FenceReading::Present(fence) if fence.cluster != *self.cluster => NOT_OURS,
             FenceReading::Unreadable(_) => NOT_OURS,
             FenceReading::Present(_) | FenceReading::Absent => {
-                "to overwrite it: `quoratectl switch start … --override drift`"
+                "to overwrite it: `quoratectl switch start SERVICE --to REGION --override drift`"
             }
         };
         let fence_place = &self.inspector.fence_place(self.record);

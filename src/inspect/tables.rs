@@ -22,7 +22,7 @@ use quorate_rules::{Check, ClusterId, Scalar, Table};
 /// What the findings about a table itself are called.
 pub const TABLE: &str = "table";
 const CREDENTIALS_HINT: &str = "give this node credentials for DynamoDB: `[dynamodb]` of its configuration, or AWS's own chain (environment, ~/.aws, role)";
-const RIGHTS_HINT: &str = "`quoratectl provider check --policy` prints the policy to paste";
+const RIGHTS_HINT: &str = "`quoratectl provider check NAME --policy` prints the policy to paste";
 const AWAY_HINT: &str =
     "if other nodes reach it, check this node's network; if none does, the region is failing";
 

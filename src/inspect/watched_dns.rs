@@ -9,12 +9,12 @@ pub(crate) fn finding(
     state: &ClusterState,
     service: &ServiceState,
 ) -> Finding {
-    const LOOK_AT_PROVIDER: &str = "look at the provider's log and health checks, and compare its records with `quoratectl service health-checks`";
+    const LOOK_AT_PROVIDER: &str = "look at the provider's log and health checks, and compare its records with `quoratectl service health-checks FILE --for PROVIDER --ask HOST:PORT`";
     if service.config().dns.is_none() {
         return Finding::unknown(
             subject,
             "none was asked: the service has no records and no [dns] table, so Quorate does not see whether DNS follows the nodes",
-            "add the table that `quoratectl service health-checks` prints to the service file",
+            "add the table that `quoratectl service health-checks FILE --for PROVIDER --ask HOST:PORT` prints to the service file",
         );
     }
     match state.dns_opinion(service) {

@@ -99,7 +99,8 @@ impl Inventory {
     /// As [`Self::of`]. It is empty for a cluster that was set up by hand, or from another machine.
     pub fn for_cluster(context: &Context, name: &ClusterId) -> Result<Self, Failure> {
         let ca = context.ca.as_deref().ok_or_else(|| {
-            usage("no cluster is known here").hint("`quoratectl cluster create` sets one up")
+            usage("no cluster is known here")
+                .hint("`quoratectl cluster create SITE=SSH` sets one up")
         })?;
         let directory = std::path::absolute(ca)?
             .with_file_name("")

@@ -319,6 +319,6 @@ impl Members {
             member.site, missing.id, missing.site
         );
         Err(Failure::new(Exit::Refused, why)
-            .hint("start that node, or put another in its place with `quoratectl cluster replace`"))
+            .hint("start that node, or put another in its place with `quoratectl cluster replace LOST SITE=SSH`"))
     }
 }

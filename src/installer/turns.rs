@@ -53,7 +53,7 @@ pub(super) async fn nodes(
                 may_have_voted: false,
             },
             _ => {
-                return Err(Failure::new(Exit::Refused, format!("several members are at the site {site}")).hint("finish `quoratectl cluster replace`, or use `quoratectl member remove`"));
+                return Err(Failure::new(Exit::Refused, format!("several members are at the site {site}")).hint("finish `quoratectl cluster replace LOST SITE=SSH`, or use `quoratectl member remove ID`"));
             }
         });
     }
@@ -62,7 +62,7 @@ pub(super) async fn nodes(
         .filter(|node| !node.may_have_voted)
         .map(|node| &node.address);
     require_distinct("address", new.chain(cluster.members.iter().map(|it| &it.address)))
-        .map_err(|failure| failure.hint("a site cannot be renamed; `quoratectl cluster replace` puts a new node at a member's address"))?;
+        .map_err(|failure| failure.hint("a site cannot be renamed; `quoratectl cluster replace LOST SITE=SSH` puts a new node at a member's address"))?;
     Ok(nodes)
 }
 

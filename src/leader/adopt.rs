@@ -1,8 +1,9 @@
 //! Finds out which region the records answer: once for a new service, and again and again for one that Quorate only observes.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::adopt_choice::Found;
@@ -13,12 +14,17 @@ use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
 use quorate_providers::budget::Lane;
 use quorate_providers::{FenceReading, Reading};
 use quorate_rules::{
-    Action, Cause, Epoch, Intent, Record, Response, RrSet, ServiceName, ServiceState, clip,
+    Action, Cause, Epoch, Intent, Placement, Record, Response, RrSet, ServiceName, ServiceState,
+    clip,
 };
 use quorate_telling::ClusterState;
 
 /// After so many rounds without an adoption, the pause between two doubles.
 const QUICK_ROUNDS: u32 = 3;
+
+/// How long the results of a first probe may take to reach the log.
+const REPORT_TIME: Duration = Duration::from_secs(2);
+const PROOF_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Counts the attempts to adopt one revision of a service.
 #[derive(Default)]
@@ -128,12 +134,27 @@ impl<L: Log> Leader<L> {
             }
         }
 
-        let Some(to) = placement else {
+        let Some(mut to) = placement else {
             // An operator decides: `switch start --override drift` overwrites the values.
             return self
                 .report_drift(&service, Some(not_one_region(&answers)))
                 .await;
         };
+        if let Some(switch) = found.contradicting_switch(&to) {
+            let conflict = format!(
+                "{}, but epoch {} of the backup has led to {}; nothing was written",
+                describe_answers(&answers),
+                switch.epoch,
+                switch.to
+            );
+            return self.report_drift(&service, Some(conflict)).await;
+        }
+        if found.is_blank() && knows_parts {
+            let Some(first) = self.first_placement(&service, to).await else {
+                return Ok(());
+            };
+            to = first;
+        }
         self.report_drift(&service, None).await?;
         if service.placement() == Some(&to) {
             return Ok(());
@@ -164,6 +185,35 @@ impl<L: Log> Leader<L> {
             _ => {}
         }
         Ok(())
+    }
+
+    /// The servers of new records, chosen as for any other write. `None` if the service has changed meanwhile.
+    ///
+    /// It waits until each server has had its first probe, so that one that is off is not published.
+    async fn first_placement(
+        &self,
+        service: &ServiceState,
+        regions: Placement,
+    ) -> Option<Placement> {
+        let region = service.config().region(&regions.primary)?;
+        let rounds = region
+            .probes
+            .iter()
+            .map(|probe| probe.interval + probe.timeout);
+        let end = Instant::now() + rounds.max().unwrap_or_default() + REPORT_TIME;
+        loop {
+            let chosen = self.with_service(&service.config().name, |state, now| {
+                let is_known = region.tested_addresses().is_empty()
+                    || state.health(now).unproven_servers(region).is_empty();
+                (now.revision() == service.revision() && is_adopting(now))
+                    .then(|| (state.placer(now).with_servers(regions.clone()), is_known))
+            });
+            let (placement, is_known) = chosen??;
+            if is_known || Instant::now() >= end {
+                return Some(placement);
+            }
+            sleep(PROOF_INTERVAL).await;
+        }
     }
 
     /// The records that can be read, and why the first of the others cannot. The error is a fence that forbids any write.

@@ -1,7 +1,7 @@
 //! Which placement to adopt, given what was read: pure, as [`plan`](crate::plan) is.
 
 use quorate_providers::{FenceReading, Reading};
-use quorate_rules::{ClusterId, Epoch, Placement, Record, RrSet, ServiceState};
+use quorate_rules::{ClusterId, Epoch, Placement, Record, RrSet, ServiceState, Switch};
 
 pub(super) struct Found<'a> {
     pub service: &'a ServiceState,
@@ -18,7 +18,8 @@ impl<'a> Found<'a> {
     /// `None` if a person must decide, or a provider must answer first.
     ///
     /// Records that are new to the cluster must all agree: taking them over moves no traffic. After a restore they are its own, so the
-    /// newest decision that any of them shows counts, and the others follow when they can.
+    /// newest decision that any of them shows counts, and the others follow when they can. A service with steps waits for all:
+    /// an unread record may show a later promotion.
     pub fn placement(&self) -> Option<Placement> {
         let is_complete = self.readings.len() == self.service.config().records.len();
         if is_complete && let Some(agreed) = self.service.answered_placement(&self.answers()) {
@@ -40,9 +41,52 @@ impl<'a> Found<'a> {
             is_restored && self.own_epoch(reading).is_some_and(|own| own < newest)
         };
         let answers = self.answers_that(|reading| !is_behind(reading));
-        self.service
+        let found = self
+            .service
             .answered_placement(&answers)
-            .or_else(|| self.service.answered_part(&answers))
+            .or_else(|| self.service.answered_part(&answers))?;
+
+        // Before the restore was confirmed, all records may have been read.
+        let last = self
+            .service
+            .switches()
+            .find(|switch| switch.took_effect().is_some());
+        let was_seen = last.is_some_and(|last| {
+            last.to == found.primary
+                && last.epoch.incarnation() == self.service.epoch().incarnation()
+        });
+        (is_complete || was_seen || !self.service.config().has_steps()).then_some(found)
+    }
+
+    /// The restored switch that no record has overtaken, if its steps have led elsewhere than the records do.
+    pub fn contradicting_switch(&self, found: &Placement) -> Option<&'a Switch> {
+        let service = self.service;
+        if !service.config().has_steps() || service.config().observe_only {
+            return None;
+        }
+        let is_inherited =
+            |switch: &Switch| switch.epoch.incarnation() < service.epoch().incarnation();
+        let has_acted = |switch: &&Switch| {
+            let procedure = switch.procedure.as_ref();
+            switch.took_effect().is_some()
+                || procedure.is_some_and(|steps| steps.released.is_some())
+        };
+        let last = service
+            .switches()
+            .find(has_acted)
+            .filter(|last| is_inherited(last))?;
+        let fences = self
+            .readings
+            .iter()
+            .filter_map(|(_, reading)| self.own_epoch(reading));
+        (last.to != found.primary && fences.max() <= Some(last.epoch)).then_some(last)
+    }
+
+    /// Whether Quorate will create all records, so that there is no traffic to keep.
+    pub fn is_blank(&self) -> bool {
+        self.readings
+            .iter()
+            .all(|(_, reading)| reading.rrset.is_none())
     }
 
     fn answers_that(

@@ -42,7 +42,7 @@ pub struct DesiredRecord<'a> {
 ///
 /// It may if the record is empty, holds a region's values, or holds what this cluster wrote last. It may also correct a late write of
 /// its own, whose fence is older than the last one: people leave the fence as it is. If a provider writes in steps, it may complete
-/// an interrupted switch: values of two regions under this cluster's fence. And a switch takes a dead region's value out
+/// an interrupted switch: values of two regions under this cluster's fence. And a switch takes a dead region or a server that leaves out
 /// of the record, whatever stands beside it.
 pub fn may_replace(
     service: &ServiceState,
@@ -56,9 +56,9 @@ pub fn may_replace(
     };
     let known = service.delivery().record(record);
     let is_being_switched = known.is_some_and(|known| !known.is_held());
-    if service.is_ours(record, rrset)
-        || is_being_switched && service.dead_region_in(rrset).is_some()
-    {
+    let has_value_that_leaves =
+        || service.dead_region_in(rrset).is_some() || service.region_left_out_in(rrset).is_some();
+    if service.is_ours(record, rrset) || is_being_switched && has_value_that_leaves() {
         return true;
     }
 
@@ -132,7 +132,7 @@ pub fn decide_write(desired: DesiredRecord<'_>, found: Reading) -> WriteDecision
         Some(other) if !may_replace && other.values != rrset.values => {
             WriteDecision::Conflict(format!(
                 "{record} answers {other}, which are not the values of one region: it was changed outside Quorate; \
-             `quoratectl switch start … --override drift` overwrites it"
+             `quoratectl switch start SERVICE --to REGION --override drift` overwrites it"
             ))
         }
         _ => WriteDecision::Write(Box::new(ConditionalWrite {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tracing::warn;
 
-use quorate_rules::{RegionName, ServiceName, ServiceState};
+use quorate_rules::{RegionName, RolloutStatus, ServiceName, ServiceState};
 use quorate_telling::ClusterState;
 
 const WEEK: Duration = Duration::from_hours(7 * 24);
@@ -52,6 +52,13 @@ impl Reminders {
 }
 
 fn reminder(state: &ClusterState, service: &ServiceState) -> Option<Reminder> {
+    // After a rollout, the preferred region has the old release.
+    let is_rolled_out = service.rollout().is_some_and(|rollout| {
+        rollout.status == RolloutStatus::Complete && service.primary() == Some(&rollout.plan.to)
+    });
+    if is_rolled_out {
+        return None;
+    }
     let away = state.log_time().since(service.away_since()?);
     Some(Reminder {
         service: service.config().name.clone(),

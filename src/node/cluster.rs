@@ -71,7 +71,7 @@ impl Cluster for Node {
     }
 
     fn with_state(&self, read: &mut dyn FnMut(&ClusterState, ReadInfo)) {
-        let age_ms = self.last_applied.borrow().map(|at| millis(at.elapsed()));
+        let age_ms = self.age_of_state().map(millis);
         self.raft.with_machine(|state: &ClusterState| {
             let (
                 Position {

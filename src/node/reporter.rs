@@ -118,14 +118,15 @@ impl Reporter<'_> {
         let peers = node.reachable_peers.borrow().clone();
         let expires = certificates::expires_soon(&node.tls.borrow()).map(seconds_since_1970);
         // The first report with a timing is full too, so that it has the failures that go on.
-        let is_timed = node
-            .raft
-            .with_state(|state| state.version().number.dates_outages());
+        let version = node.raft.with_state(|state| state.version().number);
+        let is_timed = version.dates_outages();
         let is_full = std::mem::replace(&mut self.was_timed, is_timed) != is_timed || is_full;
 
         let mut tracker = node.prober.tracker();
         tracker.set_peers(&peers);
         tracker.set_certificate_expires(expires);
+        tracker
+            .set_lack_of_public_port(version.reports_public_ports() && node.public_port.is_none());
         let mut report = tracker.next_report(now.into_std(), is_full);
         let timing = tracker.timing(&report, self.process, now.into_std());
         report.timing = timing.filter(|_| is_timed);

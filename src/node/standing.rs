@@ -71,6 +71,15 @@ impl Node {
         }
     }
 
+    /// For how long this node has neither applied an entry, nor had its state confirmed. On slow disks, entries can be far apart.
+    pub(super) fn age_of_state(&self) -> Option<Duration> {
+        let since_entry = self.last_applied.borrow().map(|at| at.elapsed())?;
+        if since_entry > STALE_AFTER && self.current_standing() == Standing::Current {
+            return Some(self.quorum_sign.borrow().silence());
+        }
+        Some(since_entry)
+    }
+
     /// Fails if this node is retired. The error names no leader, because the one that it knew may be retired too.
     pub(super) fn refuse_if_retired(&self) -> Result<(), ClusterError> {
         match self.current_standing() {

@@ -270,6 +270,11 @@ impl ReportTracker {
         self.self_check.certificate_expires = expires;
     }
 
+    /// Sets whether the node has no public port. The next report carries it if it changed.
+    pub fn set_lack_of_public_port(&mut self, is_lacking: bool) {
+        self.self_check.lacks_public_port = is_lacking;
+    }
+
     /// Sets the interval between this node's heartbeats in tables. The next report carries it if it changed.
     pub fn set_heartbeat(&mut self, heartbeat: Duration) {
         self.self_check.heartbeat = Some(heartbeat);

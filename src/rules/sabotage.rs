@@ -50,6 +50,14 @@ sabotages! {
     Unconfirmed = "unconfirmed",
     /// A record that was reset to a dead region stays there.
     KeepResets = "keep-resets",
+    /// A server that has never passed gets traffic with its region.
+    PublishStrangers = "publish-strangers",
+    /// The status takes a decision for what users get.
+    DecidedIsDone = "decided-is-done",
+    /// The death of a drained region counts as any other.
+    RingForDrained = "ring-for-drained",
+    /// The way home is advised also after a person has moved the traffic.
+    AlwaysAdviseHome = "always-advise-home",
     /// A leader that cannot write goes on leading.
     NoHandover = "no-handover",
     /// Every link counts as fast, however long its answers take.

@@ -37,6 +37,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+pub use self::findings::advice::Advice;
 pub use self::findings::condition::{Condition, Severity};
 pub use self::findings::finding::Finding;
 pub use self::findings::kind::{FindingKind, NoticeTopic, Urgency};

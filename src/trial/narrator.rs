@@ -49,7 +49,7 @@ pub(super) fn introduce(subject: &Subject, page: SocketAddr) {
     }
     note(
         "Nothing is written. One site is no quorum: a fault of this machine's network looks like an outage here.\n\
-         `quoratectl cluster create` sets up three sites, which must agree before they change DNS.",
+         `quoratectl cluster create SITE=SSH` sets up three sites, which must agree before they change DNS.",
     );
     note(format!(
         "\nThe status page: http://{page}/    Ctrl-C ends the trial.\n"

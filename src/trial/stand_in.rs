@@ -52,7 +52,7 @@ impl Provider for CalmRecords {
     async fn write(&self, _: &ConditionalWrite) -> Result<Receipt> {
         Err(ProviderError::Permanent {
             message: "a trial writes nothing".to_owned(),
-            hint: "set up a cluster with `quoratectl cluster create`".to_owned(),
+            hint: "set up a cluster with `quoratectl cluster create SITE=SSH`".to_owned(),
         })
     }
 }

@@ -1,6 +1,7 @@
 //! What several integration tests need: certificates, links that can be cut, and waiting for conditions.
 #![allow(dead_code, reason = "each test binary uses its part")]
 
+pub mod advice;
 pub mod clojure;
 pub mod clouds;
 pub mod cluster;

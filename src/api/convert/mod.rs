@@ -104,7 +104,7 @@ pub fn findings(findings: Vec<Finding>) -> Vec<v1::StatusFinding> {
         subject: finding.subject,
         text: finding.text,
         cause: finding.cause,
-        command: finding.command,
+        command: finding.command.as_ref().map(ToString::to_string),
     };
     findings.into_iter().map(convert).collect()
 }

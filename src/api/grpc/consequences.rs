@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::{holds, parse};
@@ -19,6 +20,9 @@ use quorate_telling::{ClusterState, ComingMove};
 
 /// So many services are rehearsed at once. More wait for their turn aside, which a freeze or a switch must not.
 const FEW_SERVICES: usize = 8;
+
+/// How long the end of a hold waits for the first reports to a new leader.
+const REPORTS_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Applies an action to a copy of the state, as the next entry.
 pub(super) fn rehearse(copy: &mut ClusterState, action: Action) -> Result<Response, Refusal> {
@@ -44,7 +48,26 @@ pub(super) async fn foresee(
     cluster: &dyn Cluster,
     action: &Action,
 ) -> Result<Option<Consequences>, Status> {
+    if lifts_hold(action) {
+        cluster.catch_up(Consistency::Linearizable).await?;
+        let _ = timeout(REPORTS_PATIENCE, wait_for_reports(cluster)).await;
+    }
     foresee_with(cluster, action, Consistency::Linearizable).await
+}
+
+/// An election makes every verdict undecided. Until most voters have reported again, no move would seem to follow.
+async fn wait_for_reports(cluster: &dyn Cluster) {
+    let lacks_reports = |state: &ClusterState| {
+        let voters = state.voters().keys();
+        let reported = voters.filter_map(|node| state.electorate().current_observations(*node));
+        reported.count() * 2 <= state.voters().len()
+    };
+    let mut applied = cluster.applied();
+    while let Ok((true, _)) = cluster.read(Consistency::Stale, lacks_reports).await {
+        if applied.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// What it would do to take the cluster version of this release.

@@ -821,8 +821,13 @@ impl Plan {
             } else {
                 format!("{which} of {region} fails: {failures}")
             };
+            let is_left_out = new
+                .address_of(probe)
+                .is_some_and(|address| self.service.dropped_in(region).contains(&address));
             let consequence = if is_only_slow && !failures.is_empty() {
                 "slow answers make a region degraded"
+            } else if is_left_out {
+                "its server gets no traffic until it passes"
             } else if !probe.is_of_database()
                 && self
                     .old_region(region)

@@ -64,6 +64,14 @@ pub(super) async fn undrain(
         .await?;
     let (response, consequences) = admin.change(by, undrain).await?;
     answer.was_drained = response == Response::Done;
+
+    // A service whose traffic is in a dead or drained region comes at once, whatever its policy says.
+    let moves = consequences.iter().flat_map(|all| &all.moves);
+    for coming in moves.filter(|coming| coming.active_regions.contains(&request.region)) {
+        answer
+            .staying_away
+            .retain(|service| *service != coming.service);
+    }
     answer.consequences = consequences;
     Ok(answer)
 }

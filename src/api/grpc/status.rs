@@ -96,7 +96,8 @@ fn next_command(of_cluster: &[Finding], services: &[Surveyed]) -> Option<String>
             )
         })?
         .command
-        .clone()
+        .as_ref()
+        .map(ToString::to_string)
 }
 
 fn summarise(service: Surveyed) -> v1::ServiceSummary {

@@ -24,8 +24,7 @@ pub(super) fn changes(
         let detail = format!(
             "the nodes begin to answer that {region} is active; Quorate writes no record of {name}"
         );
-        let hint =
-            "`quoratectl service health-checks` prints what the DNS provider needs to ask them";
+        let hint = "`quoratectl service health-checks FILE --for PROVIDER --ask HOST:PORT` prints what the DNS provider needs to ask them";
         changes.push(change("mode", None, detail, hint, old.is_some()));
     }
     if let Some(old) = old.filter(|_| was_answered) {
@@ -34,7 +33,7 @@ pub(super) fn changes(
             let detail = format!(
                 "the regions of {name} change, and the health checks at the DNS provider stay as they are"
             );
-            let hint = "run `quoratectl service health-checks` again: traffic cannot move to a region that the provider does not know";
+            let hint = "run `quoratectl service health-checks FILE --for PROVIDER --ask HOST:PORT` again: traffic cannot move to a region that the provider does not know";
             changes.push(change("mode", None, detail, hint, true));
         }
     }
@@ -43,7 +42,7 @@ pub(super) fn changes(
         let detail = format!(
             "{name} has no [dns] table, so Quorate does not see what DNS answers, and a broken name raises no alarm"
         );
-        let hint = "add the table that `quoratectl service health-checks` prints";
+        let hint = "add the table that `quoratectl service health-checks FILE --for PROVIDER --ask HOST:PORT` prints";
         changes.push(change("mode", None, detail, hint, false));
     }
     if let Some((before, after)) = old
@@ -54,7 +53,7 @@ pub(super) fn changes(
         let detail = format!(
             "the nodes expect other answers for {name}, and the records at the DNS provider stay as they are"
         );
-        let hint = "apply what `quoratectl service health-checks` prints, or the nodes raise `wrong-answer`";
+        let hint = "apply what `quoratectl service health-checks FILE --for PROVIDER --ask HOST:PORT` prints, or the nodes raise `wrong-answer`";
         changes.push(change("mode", None, detail, hint, false));
     }
 

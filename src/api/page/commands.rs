@@ -3,7 +3,10 @@
 use serde::Serialize;
 
 use quorate_rules::{NextMove, ServiceState, StepHold, StepWait, Verdict};
-use quorate_telling::ClusterState;
+use quorate_telling::{Advice, ClusterState};
+
+/// A command names no more services than this. The page offers the next ones after it.
+const NAMED_SERVICES: usize = 100;
 
 #[derive(Serialize)]
 pub(super) struct Command {
@@ -91,7 +94,7 @@ pub(super) fn of_service(state: &ClusterState, service: &ServiceState) -> Vec<Co
             };
             commands.push(
                 command(
-                    &format!("Move {moved} to {}", region.name),
+                    &format!("Move {moved} to {}{}", region.name, switch.risk()),
                     format!("{switch} --reason 'WHY' --wait"),
                 )
                 .remedy_if(is_stranded && service.verdict(&region.name) == Verdict::Up),
@@ -137,15 +140,17 @@ pub(super) fn of_cluster(state: &ClusterState) -> Vec<Command> {
         ),
         Some(_) => command("Allow automatic switches again", "quoratectl unfreeze"),
     };
-    let home = state
-        .services()
-        .values()
-        .any(|service| service.away_since().is_some())
-        .then(|| {
-            command(
-                "Bring all services back to their first regions",
-                "quoratectl switch home",
-            )
-        });
+    let services = state.services().iter();
+    let away = services.filter(|(_, service)| state.should_go_home(service));
+    let away: Vec<_> = away
+        .map(|(name, _)| name.clone())
+        .take(NAMED_SERVICES)
+        .collect();
+    let home = (!away.is_empty()).then(|| {
+        command(
+            "Bring services back to their first regions",
+            Advice::Home(away).to_string(),
+        )
+    });
     undrain.chain(home).chain([freeze]).collect()
 }

@@ -20,7 +20,7 @@ pub(crate) struct Row {
     pub name: ServiceName,
     /// The names of its records.
     record: String,
-    /// What they should answer.
+    /// What they answer. During a switch, that is the old value until every nameserver has the new one.
     address: String,
     pub condition: Condition,
     /// The reason for the condition.
@@ -93,10 +93,13 @@ impl Row {
         });
         let last_move = service
             .switches()
-            .filter(|switch| switch.moves_traffic())
+            .filter(|switch| switch.moves_traffic() && has_arrived(switch))
             .find_map(Switch::took_effect);
 
-        let answers = service.wanted_answers();
+        let answers = match state.earlier_placement(service) {
+            Some(earlier) => earlier.answers(config),
+            None => service.wanted_answers(),
+        };
         let values = answers.iter().flat_map(|(_, answer)| &answer.values);
         Self {
             name: config.name.clone(),
@@ -111,6 +114,11 @@ impl Row {
             keywords: keywords(service, condition),
         }
     }
+}
+
+/// Whether users get what a switch has decided, as far as Quorate can see.
+fn has_arrived(switch: &Switch) -> bool {
+    switch.answered().is_some() || switch.without_records
 }
 
 /// Empty if a finding of the cluster gives the reason, so that one lost node is one line.

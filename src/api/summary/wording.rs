@@ -31,7 +31,7 @@ impl From<&Finding> for Line {
             text: finding.text.clone(),
             cause: finding.cause.clone(),
             harm: finding.harm(),
-            command: finding.command.clone(),
+            command: finding.command.as_ref().map(ToString::to_string),
             pointers: finding.pointers.clone(),
             explained_by: finding.explained_by.map(FindingKind::word),
         }

@@ -24,7 +24,7 @@ pub fn explain_status(status: &str) -> StatusExplanation {
         "CREATING" => (
             false,
             "it is being created and filled, which takes minutes to hours, depending on the size of the table",
-            "wait: `quoratectl dynamodb replicate` shows the progress",
+            "wait: `quoratectl dynamodb replicate TABLE --region REGION --to REGION` shows the progress",
         ),
         "CREATION_FAILED" => (
             false,

@@ -99,7 +99,9 @@ pub enum Identity {
 pub enum IdentityError {
     #[error("the certificate cannot be parsed: {0}")]
     Certificate(String),
-    #[error("the certificate has {0} identities, expected 1: issue it with `quoratectl pki issue`")]
+    #[error(
+        "the certificate has {0} identities, expected 1: `quoratectl pki issue --help` says how to get another"
+    )]
     Count(usize),
     #[error(
         "`{0}` is not an identity: use quorate://<cluster>/node/<id> or quorate://<cluster>/<viewer|operator|pipeline|watchdog|admin>/<name>"
@@ -234,7 +236,7 @@ pub enum TlsError {
 
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::NotFound => "; `quoratectl pki issue` creates it",
+        io::ErrorKind::NotFound => "; `quoratectl pki issue --help` says how to create it",
         _ => "",
     }
 }

@@ -31,7 +31,7 @@ pub(super) fn markdown(answer: &GetIncidentResponse) -> String {
             incident.id,
             escape(&subject(&incident))
         ),
-        overview(&incident) + &interruptions(answer) + &causes(&answer.services),
+        overview(&incident, &answer.services) + &interruptions(answer) + &causes(&answer.services),
         format!(
             "## Timeline\n\n{}{}",
             timeline(&answer.services, &answer.standstills),
@@ -124,7 +124,13 @@ fn causes(impacts: &[IncidentImpact]) -> String {
     text
 }
 
-fn overview(incident: &Incident) -> String {
+fn overview(incident: &Incident, impacts: &[IncidentImpact]) -> String {
+    let worst = impacts.iter().max_by_key(|impact| impact.affected_ms);
+    let caches = if worst.is_some_and(|impact| impact.ttl_seconds.is_none()) {
+        "plus a TTL that Quorate does not know"
+    } else {
+        "the TTL included"
+    };
     let began = utc(incident.began_at.as_ref());
     let lasted = ms(incident.duration_ms);
     let mut lines = vec![if incident.ended_at.is_some() {
@@ -138,7 +144,7 @@ fn overview(incident: &Incident) -> String {
         "* **No users were affected**: no service sent them to the region.\n".to_owned()
     } else {
         format!(
-            "* **Users were affected for {}**, the TTL included. That is the longest time of any service.\n\
+            "* **Users were affected for {}**, {caches}. That is the longest time of any service.\n\
              * Services that sent users there: {} of {}.\n",
             affected(incident.affected_ms, incident.affects_users),
             incident.affected_services,

@@ -8,7 +8,7 @@ use super::{Started, list, show, steps, verdict};
 use quorate_client::connect::Session;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_proto::v1::{Step, StepProgress, StepStatus, SwitchStatus};
+use quorate_proto::v1::{Step, StepProgress, StepStatus, Switch, SwitchStatus};
 use quorate_rules::human_duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -69,8 +69,14 @@ pub(super) async fn until_done(
 impl Waiter<'_, '_> {
     /// Reports what is new, and returns whether the switch is done.
     async fn poll(&mut self) -> Result<bool, Failure> {
-        let epoch = self.started.epoch;
         let answer = list(self.session, self.started.service.clone(), 0).await?;
+        while let Some(epoch) = repetition_of(self.started.epoch, &answer.switches) {
+            self.started.epoch = epoch;
+            self.say(&format!(
+                "a server has changed, and the switch goes on as epoch {epoch}"
+            ))?;
+        }
+        let epoch = self.started.epoch;
         if let Some(switch) = answer.switches.iter().find(|switch| switch.epoch == epoch) {
             for warning in &switch.warnings {
                 self.screen.warn(warning.clone());
@@ -170,6 +176,17 @@ impl Waiter<'_, '_> {
     }
 }
 
+/// A change of servers takes the epoch after a waiting switch, and repeats that switch in the same entry.
+fn repetition_of(epoch: u64, switches: &[Switch]) -> Option<u64> {
+    let with_epoch = |epoch| switches.iter().find(|switch| switch.epoch == epoch);
+    let (own, change, next) = (
+        with_epoch(epoch)?,
+        with_epoch(epoch + 1)?,
+        with_epoch(epoch + 2)?,
+    );
+    (next.index == change.index && next.to == own.to).then_some(next.epoch)
+}
+
 fn held(epoch: u64, progress: &StepProgress) -> Failure {
     let meanwhile = if progress.is_fenced {
         "until then traffic does not move, and NO REGION gets a lease"
@@ -212,4 +229,28 @@ fn not_observed(started: &Started, limit: Duration, problem: Option<String>) -> 
     Failure::new(Exit::OutcomeUnknown, message).hint(format!(
         "the cluster continues the switch; follow it with `quoratectl switch list {service}`"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_switch_in_the_entry_of_a_change_of_servers_is_a_repetition() {
+        let switch = |epoch, index, to: &str| Switch {
+            epoch,
+            index,
+            to: to.to_owned(),
+            ..Switch::default()
+        };
+        let with_last_at = |index| {
+            [
+                switch(2, 10, "us"),
+                switch(3, 20, "eu"),
+                switch(4, index, "us"),
+            ]
+        };
+        assert_eq!(repetition_of(2, &with_last_at(20)), Some(4));
+        assert_eq!(repetition_of(2, &with_last_at(21)), None);
+    }
 }

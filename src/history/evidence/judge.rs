@@ -30,7 +30,7 @@ pub(super) fn judge(service: &Service, earlier: &[Switch], switch: &Switch) -> V
     };
     judge.stamps();
     judge.regions();
-    judge.rules();
+    judge.rules(earlier.last());
     judge.addresses();
     judge.faults.extend(steps::judge(service, earlier, switch));
     if let Some(before) = earlier.last() {
@@ -394,7 +394,7 @@ impl Judge<'_> {
     }
 
     /// Every rule was checked and permits the switch, and the rules that depend on votes agree with them.
-    fn rules(&mut self) {
+    fn rules(&mut self, before: Option<&Switch>) {
         let Switch {
             from, to, cause, ..
         } = self.switch;
@@ -424,11 +424,17 @@ impl Judge<'_> {
                 format!("`{rule}` was not checked"),
             );
         }
+        // A person's switch that a change of servers has displaced waits for its rules in its steps.
+        let version = self.switch.rules_version.cluster_version();
+        let may_wait = version.is_some_and(Version::places_every_write)
+            && powers.author == Author::Person
+            && self.switch.procedure.is_some()
+            && before.is_some_and(|before| self.repeats_after(before));
         for (i, result) in evidence.rules.iter().enumerate() {
             let at = format!("/evidence/rules/{i}");
             let rule = result.rule;
             self.expect(
-                result.permits(),
+                result.permits() || may_wait,
                 at.clone(),
                 format!("`{rule}` does not permit the switch"),
             );
@@ -455,6 +461,12 @@ impl Judge<'_> {
             };
             self.expect(agrees, at, format!("`{rule}` contradicts the votes"));
         }
+    }
+
+    /// A change of servers repeats the request that it has replaced, in the same entry.
+    fn repeats_after(&self, before: &Switch) -> bool {
+        before.cause.powers().subject == Subject::Servers
+            && before.authorised == self.switch.authorised
     }
 
     /// Whether the rules' own `rule` gives this result for the votes on a region.
@@ -528,10 +540,7 @@ impl Judge<'_> {
         let is_after = match before.superseded {
             // A pending switch lets the open one go on, until it takes effect itself.
             _ if was_pending && !before.is_without_effect() => {
-                // A change of servers repeats the request that it has replaced, in the same entry.
-                let is_repeated = before.cause.powers().subject == Subject::Servers
-                    && before.authorised == *authorised;
-                (is_repeated
+                (self.repeats_after(before)
                     || is_later(
                         authorised,
                         &before.took_effect().unwrap_or(before.authorised),

@@ -226,7 +226,7 @@ fn find_certificate(directory: &Path, id: Option<NodeId>) -> Result<PathBuf> {
             )
         }
         (None, _) => bail!(
-            "{} has no certificate of a node. `quoratectl pki issue` makes node-ID.crt and node-ID.key: copy them here \
+            "{} has no certificate of a node. `quoratectl pki issue DIR --node-id ID` makes node-ID.crt and node-ID.key: copy them here \
              with ca.crt, or say with --certificates where they are",
             directory.display()
         ),

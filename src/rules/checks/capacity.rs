@@ -150,6 +150,12 @@ impl<'a> Checks<'a> {
             Some(drain) if server.is_serving => Some(drain.describe_server(address)),
             Some(_) if self.placer.servers_to_leave_out(region).contains(&address) => None,
             Some(_) => Some(Sentence::ServerLastResort(address.to_string())),
+            None if server.health == TargetHealth::Down
+                && self.placer.strangers(region).contains(&address) =>
+            {
+                let tally = self.health.tally_of_stranger(region, address);
+                Some(Sentence::NeverPassed(address.to_string(), tally))
+            }
             None if server.health == TargetHealth::Degraded && server.is_serving => {
                 Some(Sentence::ServerDegraded(
                     address.to_string(),

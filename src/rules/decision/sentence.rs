@@ -85,7 +85,7 @@ pub enum Sentence {
 
     #[error("automatic")]
     AutomaticFailback,
-    #[error("manual: `quoratectl switch start`")]
+    #[error("manual: only a person moves traffic back")]
     ManualFailback,
     #[error("{guard} of {region} is {detail}, as {site} sees it")]
     Guard {
@@ -96,7 +96,7 @@ pub enum Sentence {
     },
     #[error("{0} is not preferred to the active region")]
     NotPreferred(RegionName),
-    #[error("the record has values of a region")]
+    #[error("no record is known to have values of others")]
     NoForeignValues,
     #[error(
         "the records are not adopted yet, so a switch would run none of its steps. Override this only for the region that already takes the writes"
@@ -291,6 +291,9 @@ pub enum Sentence {
         targets: Vec<String>,
         is_spread: bool,
     },
+    /// From version 2 on.
+    #[error("{server} has never passed, and {} of {} sites see it fail", .1.down, .1.sites, server = .0)]
+    NeverPassed(String, Tally),
     /// It came with an entry.
     #[error("{0}")]
     #[serde(untagged)]

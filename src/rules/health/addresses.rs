@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::health::counting::ServiceHealth;
-use crate::model::names::RegionName;
+use crate::model::names::{EndpointId, RegionName};
 use crate::model::service::Region;
 use crate::reports::opinion::{LoggedRun, Opinion};
 use crate::reports::region::Parts;
@@ -39,6 +39,61 @@ impl ServiceHealth<'_> {
                     self.probe_opinions(node, &region.name, &opinion),
                 ))
             })
+    }
+
+    /// The servers that no majority has seen pass, beside one of their family that it has.
+    ///
+    /// If us1 has passed and us2 never has, us2 is most likely off. If neither has, the probe most likely has a mistake.
+    pub(crate) fn strangers(&self, region: &Region) -> BTreeSet<IpAddr> {
+        let unproven = self.unproven_servers(region);
+        if unproven.is_empty() {
+            return unproven;
+        }
+        let tested = region.tested_addresses();
+        let has_proven_neighbour = |address: &IpAddr| {
+            let mut proven = tested.difference(&unproven);
+            proven.any(|other| other.is_ipv4() == address.is_ipv4())
+        };
+        unproven
+            .iter()
+            .copied()
+            .filter(has_proven_neighbour)
+            .collect()
+    }
+
+    /// The servers of which a probe has never passed from a majority of the sites. An edited probe stands on the one before it.
+    pub fn unproven_servers(&self, region: &Region) -> BTreeSet<IpAddr> {
+        let is_unproven = |id: &EndpointId| {
+            self.electorate.endpoints.get(id).is_some_and(|endpoint| {
+                !endpoint.unproven.is_empty()
+                    && endpoint.replaces.is_none()
+                    && !endpoint.is_proven(&self.electorate.voters.values().cloned().collect())
+            })
+        };
+        let probes = self.service.probes(&region.name);
+        let unproven = probes.filter(|(_, id)| is_unproven(id));
+        unproven
+            .filter_map(|(probe, _)| region.address_of(probe))
+            .collect()
+    }
+
+    /// Counts the opinions on a server, also at the sites whose failures count in no verdict.
+    pub(crate) fn tally_of_stranger(&self, region: &Region, address: IpAddr) -> Tally {
+        let opinion_of = |node| {
+            let Some(observations) = self.electorate.current_observations(node) else {
+                return Opinion::Unknown;
+            };
+            let probes = self.service.probes(&region.name);
+            let own = probes.filter(|(probe, _)| region.address_of(probe) == Some(address));
+            let opinions = own.map(|(probe, id)| {
+                let run = observations.runs.get(id);
+                run.filter(|_| self.is_fresh(observations, probe))
+                    .map_or(Opinion::Unknown, |run| run.opinion)
+            });
+            Opinion::from_probes(opinions, 0)
+        };
+        self.electorate
+            .tally_nodes(self.service.config().policy.quorum, opinion_of)
     }
 
     /// Counts the opinions on a region as if the records left out `dropped`.

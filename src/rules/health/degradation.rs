@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
+use crate::decision::target::TargetName;
 use crate::health::counting::ServiceHealth;
 use crate::model::names::{EndpointId, RegionName, Site};
 use crate::model::service::{Policy, Probe, Region};
@@ -191,6 +192,16 @@ impl<'a> ServiceHealth<'a> {
     pub(crate) fn exceeds_tolerance(&self, region: &RegionName) -> bool {
         self.excess(region)
             .is_some_and(|it| it.verdict() == Verdict::Down)
+    }
+
+    /// The sites that see a region or a server exceed the policy's tolerance. `None` without a tolerance.
+    pub fn excess_of(&self, target: &TargetName) -> Option<Tally> {
+        match target.server {
+            Some(address) => {
+                self.server_excess(self.service.config().region(&target.region)?, address)
+            }
+            None => self.excess(&target.region),
+        }
     }
 
     /// The sites that see a server exceed the policy's tolerance. `None` without a tolerance.

@@ -1,9 +1,10 @@
 //! Which probes there are, and their numbers.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use crate::health::observed::{EndpointState, Health};
-use crate::model::names::{EndpointId, Site};
+use crate::model::names::{EndpointId, RegionName, Site};
 use crate::model::service::{Probe, Service};
 use crate::reports::opinion::Thresholds;
 use crate::sabotage::Sabotage;
@@ -15,6 +16,7 @@ impl Health {
         &mut self,
         before: Option<&ServiceState>,
         service: &Service,
+        gets_no_traffic: impl Fn(&RegionName, IpAddr) -> bool,
     ) -> Vec<Vec<EndpointId>> {
         let sites = self.sites();
 
@@ -32,7 +34,7 @@ impl Health {
                     *id = Some(old.remove(i).1);
                 }
             }
-            // What the old probes say of an old address does not hold for the new one. Its failures count at once.
+            // What the old probes say of an old address does not hold for the new one. Its failures count at once, if it gets traffic.
             let has_moved = before
                 .and_then(|before| before.config().region(&region.name))
                 .is_some_and(|old| old.values != region.values);
@@ -49,10 +51,13 @@ impl Health {
                     let replaces = old.and_then(|old| self.proven_ancestor(old, &sites));
                     let id = EndpointId(self.next_endpoint);
                     self.next_endpoint += 1;
+                    let can_wait = region
+                        .address_of(probe)
+                        .is_some_and(|address| gets_no_traffic(&region.name, address));
+                    let counts_at_once =
+                        is_listed && has_moved && !can_wait || Sabotage::UnprovenProbes.active();
                     let (service, region, probe) =
                         (service.name.clone(), region.name.clone(), probe.clone());
-                    let counts_at_once =
-                        is_listed && has_moved || Sabotage::UnprovenProbes.active();
                     let unproven = if counts_at_once {
                         BTreeSet::new()
                     } else {

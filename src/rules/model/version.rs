@@ -33,7 +33,7 @@ impl Version {
     pub const V0: Self = Self(0);
     /// The rules of Quorate 0.3.0.
     pub const V1: Self = Self(1);
-    /// The same rules, with a hash that leaves the telling out.
+    /// The rules of Quorate 0.4.0, with a hash that leaves the telling out.
     pub const V2: Self = Self(2);
     /// The rules of this release.
     pub const NEWEST: Self = Self::V2;
@@ -97,6 +97,26 @@ impl Version {
     /// Whether ended switches are packed in snapshots, and digested in hashes.
     pub(crate) fn packs_history(self) -> bool {
         self >= Self::V1
+    }
+
+    /// Whether a new file, observe mode and a waiting switch follow the placement too, and a server must have passed to be in it.
+    pub fn places_every_write(self) -> bool {
+        self >= Self::V2
+    }
+
+    /// Whether a switch that replaces one with a failed step prefers another region.
+    pub(crate) fn avoids_failed_steps(self) -> bool {
+        self >= Self::V2
+    }
+
+    /// Whether servers that are restarted in turn are told from an overload.
+    pub(crate) fn knows_restarts(self) -> bool {
+        self >= Self::V2
+    }
+
+    /// Whether a node's self-check says that it has no public port.
+    pub fn reports_public_ports(self) -> bool {
+        self >= Self::V2
     }
 
     /// Whether the hash that nodes compare covers notices and incidents too, as it does in Quorate 0.2.0 and 0.3.0.

@@ -56,6 +56,7 @@ impl Placer<'_> {
         }
         causes.sort_by_key(Cause::departure);
         if self.service.is_only_observed() {
+            causes.extend(self.simulated_changes(present, &wanted));
             return causes;
         }
 
@@ -71,6 +72,22 @@ impl Placer<'_> {
             }
         }
         causes
+    }
+
+    /// The servers that would leave in observe mode. Nothing returns there, because nothing has left.
+    fn simulated_changes(&self, present: &Placement, wanted: &Placement) -> Vec<Cause> {
+        let service = self.service;
+        if !self.version.places_every_write() || service.is_unconfirmed() {
+            return vec![];
+        }
+        let loses_server = |region: &&RegionName| {
+            let mut leaving = wanted
+                .dropped_in(region)
+                .difference(present.dropped_in(region));
+            leaving.any(|address| !service.is_server_drained(*address))
+        };
+        let regions = present.regions().filter(loses_server).cloned();
+        regions.map(|region| Cause::Addresses { region }).collect()
     }
 
     /// Whether a region serves with fewer live servers than its file asks for.
@@ -110,7 +127,9 @@ impl Placer<'_> {
         }
 
         let (mut returning, mut leaving) = (before.difference(after), after.difference(before));
-        let cause = if leaving.any(|it| self.service.is_server_drained(*it)) {
+        let cause = if self.version.places_every_write() && self.service.is_only_observed() {
+            Cause::Addresses { region }
+        } else if leaving.any(|it| self.service.is_server_drained(*it)) {
             Cause::DrainServer { region }
         } else if returning.any(|it| self.is_spread_over(&TargetName::server(&region, *it))) {
             Cause::Spread { region }

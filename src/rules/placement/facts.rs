@@ -1,5 +1,6 @@
 //! Reads the targets from verdicts, reports, drains and falls.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::decision::placement::NO_ADDRESSES;
@@ -98,9 +99,12 @@ impl Placer<'_> {
             .filter(|_| !self.is_spread_over(&name));
 
         let has_traffic = service.has_traffic(&region.name);
-        let may_arrive = |it: &CurrentVerdict| {
-            it.verdict == Verdict::Up
-                || it.down_since().is_none() && !service.is_partly_up(&region.name)
+        let is_stranger = self.strangers(region).contains(&address);
+        let may_arrive = |current: &CurrentVerdict| {
+            let may_be_up = current.down_since().is_none()
+                && !service.is_partly_up(&region.name)
+                && !is_stranger;
+            current.verdict == Verdict::Up || may_be_up
         };
         let is_serving = if has_traffic {
             service.serves(&name)
@@ -121,14 +125,42 @@ impl Placer<'_> {
             is_steady: current.is_none_or(has_waited) && !Sabotage::NoReturn.active(),
             is_clean: current.is_none() || self.is_server_clean(region, address),
             target: Target {
-                health: current.map_or(TargetHealth::Up, |it| {
-                    self.server_health(region, address, it.verdict)
-                }),
+                health: match current {
+                    None => TargetHealth::Up,
+                    Some(_) if is_stranger && self.fails_as_stranger(region, address) => {
+                        TargetHealth::Down
+                    }
+                    Some(current) => self.server_health(region, address, current.verdict),
+                },
                 name,
                 is_serving,
                 drained_at,
             },
         }
+    }
+
+    /// The servers that stay out of the records because they have [never passed](ServiceHealth::strangers).
+    pub(crate) fn strangers(&self, region: &Region) -> BTreeSet<IpAddr> {
+        if self.version.places_every_write() && !Sabotage::PublishStrangers.active() {
+            self.health.strangers(region)
+        } else {
+            BTreeSet::new()
+        }
+    }
+
+    /// Their failures make no region down, because a new file must not cause a failover. They only cost the server its place.
+    fn fails_as_stranger(&self, region: &Region, address: IpAddr) -> bool {
+        self.health.tally_of_stranger(region, address).verdict() == Verdict::Down
+    }
+
+    /// The servers whose last verdict was "down", and those that have only ever failed.
+    pub fn dead_servers(&self, region: &Region) -> BTreeSet<IpAddr> {
+        let mut dead = self.strangers(region);
+        dead.retain(|address| self.fails_as_stranger(region, *address));
+        let verdicts = self.service.address_verdicts(&region.name);
+        let down = verdicts.filter(|(_, current)| current.down_since().is_some());
+        dead.extend(down.map(|(address, _)| address));
+        dead
     }
 
     /// Whether nothing speaks against a server.

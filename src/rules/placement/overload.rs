@@ -8,7 +8,7 @@ use crate::service::parts::steady::FLAPPING;
 impl Placer<'_> {
     /// The alarm for targets that die in turn as they get traffic.
     pub fn overload(&self) -> Option<Sentence> {
-        let swing = self.service.swing(self.now)?;
+        let swing = self.service.swing(self.version, self.now)?;
         if self.now > swing.last.after(self.service.turn()) {
             return None;
         }
@@ -36,7 +36,7 @@ impl Placer<'_> {
             return false;
         }
         let Some(swing) = service
-            .swing(self.now)
+            .swing(self.version, self.now)
             .filter(|it| self.now <= it.last.after(service.onset()))
         else {
             return false;
@@ -48,6 +48,13 @@ impl Placer<'_> {
             };
             swing.targets.contains(target) && swing.targets.iter().any(is_partner)
         };
+        // What dies while another target carries the same load has not died of it.
+        let has_stopped = self.version.knows_restarts()
+            && service.target_down_since(target) > Some(swing.last)
+            && service.has_survivor_beside(target);
+        if has_stopped {
+            return false;
+        }
         let was_dead_before = service
             .target_down_since(target)
             .is_some_and(|since| since < swing.first);

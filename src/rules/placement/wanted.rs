@@ -65,7 +65,7 @@ impl Placer<'_> {
     }
 
     /// These regions with the servers that they should have.
-    pub(crate) fn with_servers(&self, mut placement: Placement) -> Placement {
+    pub fn with_servers(&self, mut placement: Placement) -> Placement {
         for region in &self.service.config().regions {
             if placement.has(&region.name) {
                 self.place_servers(region, &mut placement);
@@ -123,7 +123,17 @@ impl Placer<'_> {
         } else if service.has_traffic(&region.name) {
             present.clone()
         } else {
-            region.spared(service.drained_servers())
+            self.servers_that_cannot_arrive(region)
+        }
+    }
+
+    fn servers_that_cannot_arrive(&self, region: &Region) -> BTreeSet<IpAddr> {
+        let drained = self.service.drained_servers();
+        let unfit = region.spared(&(drained | &self.strangers(region)));
+        if unfit.is_empty() {
+            region.spared(drained)
+        } else {
+            unfit
         }
     }
 

@@ -80,6 +80,9 @@ impl<'a> Planner<'a> {
     /// unless the target of that switch goes down too.
     fn was_simulated(&self, intent: &Intent, now: LogTime) -> bool {
         let service = self.service;
+        if intent.cause.powers().subject == Subject::Servers {
+            return self.was_change_simulated(intent, now);
+        }
         let reason_since = match intent.cause.departure() {
             Some(Departure::Down) => intent
                 .cause
@@ -99,5 +102,29 @@ impl<'a> Planner<'a> {
                 (last.to == intent.to || service.verdict(&last.to) != Verdict::Down)
                     && reason_since <= Some(last.authorised.at)
             })
+    }
+
+    /// A server's death gets one simulated switch too. A failover from its region is that one.
+    fn was_change_simulated(&self, intent: &Intent, now: LogTime) -> bool {
+        let service = self.service;
+        let Some(region) = intent.cause.region().filter(|_| service.is_only_observed()) else {
+            return false;
+        };
+        let servers = service.address_verdicts(region);
+        let last_death = servers
+            .filter_map(|(_, current)| current.down_since())
+            .max();
+        let reason_since = last_death.unwrap_or(now.before(SIMULATED_AGAIN));
+        let mut simulated = service.switches().take_while(|switch| switch.simulated);
+        simulated.any(|switch| {
+            if switch.cause == intent.cause {
+                reason_since <= switch.authorised.at
+            } else {
+                let left_since = service.down_since(region).unwrap_or(reason_since);
+                switch.cause.departure().is_some()
+                    && switch.left_region() == Some(region)
+                    && left_since <= switch.authorised.at
+            }
+        })
     }
 }

@@ -6,7 +6,7 @@ use crate::decision::cause::{Author, Cause, Destination};
 use crate::decision::evidence::{Evidence, LagBound};
 use crate::decision::intervention::StepRefusal;
 use crate::decision::placement::Placement;
-use crate::decision::rules::Rule;
+use crate::decision::rules::{Rule, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::{Intent, Switch};
 use crate::log::refusal::Refusal;
@@ -19,6 +19,26 @@ use crate::service::state::ServiceState;
 impl Planner<'_> {
     /// The switch that an intent asks for, unless something forbids it.
     pub(crate) fn check_intent(&self, stamp: Stamp, intent: &Intent) -> Result<Switch, Refusal> {
+        let switch = self.check_all_but_rules(stamp, intent)?;
+        let blocking = switch
+            .evidence
+            .get()
+            .rules
+            .iter()
+            .find(|result| !result.permits())
+            .cloned();
+        match blocking {
+            Some(RuleResult { rule, detail, .. }) => Err(Refusal::Rule { rule, detail }),
+            None => Ok(switch),
+        }
+    }
+
+    /// The same, for a caller that lets the steps wait for the rules: they ask them again before the fence.
+    pub(crate) fn check_all_but_rules(
+        &self,
+        stamp: Stamp,
+        intent: &Intent,
+    ) -> Result<Switch, Refusal> {
         let service = self.service;
 
         let author = intent.cause.powers().author;
@@ -40,12 +60,6 @@ impl Planner<'_> {
         let placement = self.place(intent)?;
 
         let rules = self.checks.check_rules(intent);
-        if let Some(result) = rules.iter().find(|result| !result.permits()) {
-            return Err(Refusal::Rule {
-                rule: result.rule,
-                detail: result.detail.clone(),
-            });
-        }
         let procedure = service.procedure_for(intent);
         let of_table = self.checks.gates.lost_writes(intent);
         let of_gates = self.checks.gates.expected_loss(intent, stamp);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::decision::cause::Cause;
 use crate::decision::rollout::Excursion;
+use crate::decision::rules::RuleResult;
 use crate::decision::switch::Intent;
 use crate::plan::rollout::Rollouts;
 use crate::reports::verdict::Verdict;
@@ -27,6 +28,12 @@ impl Rollouts<'_> {
             .blocking_rule(&intent)
             .is_none()
             .then_some(intent)
+    }
+
+    /// The rule that keeps a practice away although its minute is over.
+    pub fn rule_against_return(&self) -> Option<RuleResult> {
+        let intent = self.return_from_practice(self.service.practice_away()?)?;
+        self.checks.blocking_rule(&intent)
     }
 
     fn leave_for_practice(&self) -> Option<Intent> {

@@ -1,6 +1,7 @@
 //! Which region should be the primary.
 
 use crate::decision::cause::{Cause, Departure};
+use crate::decision::procedure::{Procedure, StepStatus};
 use crate::decision::switch::Intent;
 use crate::model::names::RegionName;
 use crate::model::service::Failback;
@@ -66,8 +67,8 @@ impl<'a> Moves<'a> {
     }
 
     /// Where a failover would go: the first region by preference that is up and that the rules permit, else the first that is up.
-    /// The rules then say why it waits. Last come the degraded regions, then those that are partly up, then the drained ones,
-    /// and then those whose watchdogs would let nobody write.
+    /// The rules then say why it waits. Last come the degraded regions, then those that are partly up, then the one at which a step
+    /// has failed, then the drained ones, and then those whose watchdogs would let nobody write.
     pub(crate) fn failover_candidate(&self, cause: &Cause) -> Option<&'a RegionName> {
         let service = self.service;
         let mut up: Vec<&RegionName> = service
@@ -93,6 +94,7 @@ impl<'a> Moves<'a> {
             (
                 cannot_write,
                 service.counts_as_drained(name),
+                self.has_failed_at(name),
                 service.is_partly_up(name) || self.checks.placer.is_short(name),
                 is_degraded,
                 !service.is_active(name),
@@ -108,5 +110,14 @@ impl<'a> Moves<'a> {
                 .all(|result| result.permits() || !result.rule.is_about_candidate())
         };
         up.iter().find(is_permitted).or(up.first()).copied()
+    }
+
+    /// Whether a step of the pending switch to this region has failed. A successor would repeat that step.
+    fn has_failed_at(&self, region: &RegionName) -> bool {
+        let service = self.service;
+        let step = service.procedure().and_then(Procedure::current);
+        self.checks.version.avoids_failed_steps()
+            && service.pending().is_some_and(|switch| switch.to == *region)
+            && step.is_some_and(|run| run.status == StepStatus::Failed)
     }
 }

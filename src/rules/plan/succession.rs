@@ -5,10 +5,13 @@
 //! | has lost its reason | its withdrawal |
 //! | expects a live primary | a failover |
 //! | waits for consent, or a rule keeps holding it | a change of servers |
+//! | is held in any way, or its steps take long | a change that takes a server out |
 //! | is held, and would not be decided now | any permitted switch that leaves the primary for a reason |
 //! | is held by a step or a check | such a switch with a more urgent reason |
 //!
-//! The last two rows spare a person's switch. So does a change of servers, while a rule forbids that switch.
+//! The last two rows spare a person's switch. After a change of servers it goes on under a later epoch.
+
+use std::time::Duration;
 
 use crate::decision::cause::{Author, Cause, Subject};
 use crate::decision::switch::{Intent, Switch};
@@ -17,6 +20,9 @@ use crate::plan::steps::moves::{ELECTION_DOUBT, NextMove, StepHold, StepWait};
 
 /// How often the wait before a replacement can double.
 const MAX_DOUBLINGS: usize = 5;
+
+/// Steps that take no longer than this are not worth repeating for a server that leaves.
+const BRIEF_STEPS: Duration = Duration::from_secs(5);
 
 impl Planner<'_> {
     /// The only automatic decision that is allowed while another is pending.
@@ -41,10 +47,29 @@ impl Planner<'_> {
             NextMove::Hold(StepHold::Rule { .. }) => self.has_waited_for_rules(),
             _ => false,
         };
-        if !is_idle {
+        if is_idle {
+            return self.servers_beside_steps();
+        }
+
+        let waiting = self.checks.now.since(self.service.pending()?.authorised.at);
+        let is_slow = matches!(next, NextMove::Hold(_)) || waiting >= BRIEF_STEPS;
+        if !is_slow || !self.checks.version.places_every_write() {
             return None;
         }
         self.servers_beside_steps()
+            .filter(|change| self.takes_server_out(change))
+    }
+
+    fn takes_server_out(&self, change: &Intent) -> bool {
+        let service = self.service;
+        let region = change
+            .cause
+            .region()
+            .and_then(|name| service.config().region(name));
+        region.is_some_and(|region| {
+            let left_out = self.checks.placer.servers_to_leave_out(region);
+            !left_out.is_subset(service.dropped_in(&region.name))
+        })
     }
 
     /// The change of servers that can overtake the pending switch once that is idle.
@@ -52,8 +77,9 @@ impl Planner<'_> {
         if !self.checks.version.places_targets() {
             return None;
         }
-        // A request that a rule forbids cannot be repeated. A practice may be lost that way, but not a person's switch.
-        if let Some(request) = self.service.request_to_repeat()
+        // Version 1 cannot repeat a request that a rule forbids. A practice may be lost that way, but not a person's switch.
+        if !self.checks.version.places_every_write()
+            && let Some(request) = self.service.request_to_repeat()
             && request.cause.powers().author == Author::Person
             && self.checks.blocking_rule(&request).is_some()
         {

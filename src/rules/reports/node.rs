@@ -306,6 +306,9 @@ pub struct SelfCheck {
     /// What DNS answers for the services that have `[dns]`. From version 1 on.
     #[serde(rename = "d", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dns: BTreeMap<ServiceName, DnsOpinion>,
+    /// No health check of a provider can ask it. From version 2 on.
+    #[serde(rename = "n", default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_public_port: bool,
 }
 
 /// What a node makes of the nameservers' answers for a service without records, the best first.
@@ -493,6 +496,7 @@ impl Report {
             troubles,
             actions,
             dns,
+            lacks_public_port: _,
         }) = &mut self.self_check
         {
             DnsOpinion::bound(dns);

@@ -120,24 +120,31 @@ impl ServiceState {
 
     /// The region that a record was set to: it has exactly that region's values, or nothing but values of that dead region.
     pub fn region_set_in(&self, record: &Record, current: &RrSet) -> Option<&RegionName> {
+        let with_left_out = || {
+            let is_known = self.is_partial_switch(record, current);
+            self.region_left_out_in(current).filter(|_| is_known)
+        };
         // Of a set, only what is dead in it needs an answer.
         if self.config().is_active_active() && self.is_partial_switch(record, current) {
-            let has_dropped = |region: &&RegionName| {
-                self.dropped_in(region)
-                    .iter()
-                    .any(|it| current.values.contains(&(*it).into()))
-            };
-            return self
-                .dead_region_in(current)
-                .or_else(|| self.active_regions().find(has_dropped));
+            return self.dead_region_in(current).or_else(with_left_out);
         }
-        self.answering_region(record, current).or_else(|| {
+        let only_dead = || {
             let dead = self.dead_region_in(current)?;
-            let is_only_its = current
-                .values
-                .iter()
-                .all(|value| self.owners(value) == [dead]);
-            is_only_its.then_some(dead)
+            let mut values = current.values.iter();
+            values
+                .all(|value| self.owners(value) == [dead])
+                .then_some(dead)
+        };
+        self.answering_region(record, current)
+            .or_else(only_dead)
+            .or_else(with_left_out)
+    }
+
+    /// An active region of which the record has a server that the decision leaves out.
+    pub fn region_left_out_in(&self, current: &RrSet) -> Option<&RegionName> {
+        self.active_regions().find(|region| {
+            let mut left_out = self.dropped_in(region).iter();
+            left_out.any(|address| current.values.contains(&(*address).into()))
         })
     }
 

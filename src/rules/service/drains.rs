@@ -68,6 +68,21 @@ impl ServiceState {
         self.has_only_drained_left(from) && self.is_partly_up(to) && !self.counts_as_drained(to)
     }
 
+    /// Whether drains alone leave the region too few servers, whatever the health of the others is.
+    pub fn is_out_of_service(&self, name: &RegionName) -> bool {
+        let lacks_servers = |region: &Region| {
+            region.servers_by_family().iter().any(|servers| {
+                let undrained = servers
+                    .iter()
+                    .filter(|address| !self.is_server_drained(**address));
+                undrained.count() < servers.len().min(region.least_servers())
+            })
+        };
+        self.is_drained(name)
+            || !self.drained_servers().is_empty()
+                && self.config().region(name).is_some_and(lacks_servers)
+    }
+
     /// Whether traffic there goes against a drain, of the region or of its servers.
     pub fn counts_as_drained(&self, region: &RegionName) -> bool {
         self.is_drained(region) || self.missed_server(region).is_some()

@@ -6,6 +6,7 @@ use crate::decision::cause::Departure;
 use crate::decision::switch::Switch;
 use crate::decision::target::TargetName;
 use crate::model::names::LogTime;
+use crate::model::version::Version;
 use crate::sabotage::Sabotage;
 use crate::service::parts::falls::Swing;
 use crate::service::parts::steady::longest_failover_wait;
@@ -31,13 +32,15 @@ impl ServiceState {
             .saturating_add(longest_failover_wait(self.config().policy.steady))
     }
 
-    pub(crate) fn swing(&self, now: LogTime) -> Option<Swing<'_>> {
-        let swing = self.falls.swing(self.turn().saturating_mul(TURNS), now);
+    pub(crate) fn swing(&self, version: Version, now: LogTime) -> Option<Swing<'_>> {
+        let swing = self
+            .falls
+            .swing(self.turn().saturating_mul(TURNS), version, now);
         swing.filter(|_| !Sabotage::SilentSwings.active())
     }
 
     /// Every target that has a verdict.
-    pub(crate) fn targets(&self) -> impl Iterator<Item = TargetName> {
+    pub fn targets(&self) -> impl Iterator<Item = TargetName> {
         self.config().regions.iter().flat_map(|region| {
             let servers = self
                 .address_verdicts(&region.name)
@@ -54,10 +57,10 @@ impl ServiceState {
     }
 
     /// Notes the targets with traffic whose verdict has just become "down".
-    pub(crate) fn note_deaths(&mut self, now: LogTime) {
+    pub(crate) fn note_deaths(&mut self, version: Version, now: LogTime) {
         let has_died = |it: &TargetName| self.target_down_since(it) == Some(now) && self.serves(it);
         for target in self.targets().filter(has_died).collect::<Vec<_>>() {
-            self.note_failure(target, now);
+            self.note_failure(target, version, now);
         }
     }
 
@@ -66,6 +69,7 @@ impl ServiceState {
         if !switch.cause.is_automatic() {
             return;
         }
+        let version = switch.rules_version.cluster_version().unwrap_or_default();
         let after = switch.placement();
         let has_failed = |it: &TargetName| match it.server {
             Some(address) => after.has(&it.region) && !self.is_server_drained(address),
@@ -85,19 +89,34 @@ impl ServiceState {
             // No verdict says when a target became degraded, and one that died without traffic has no fall yet.
             let since = self.target_down_since(&target);
             if since.is_none_or(|since| !self.falls.has_since(&target, since)) {
-                self.note_failure(target.clone(), now);
+                self.note_failure(target.clone(), version, now);
             }
             self.falls.note_departure(&target, now);
         }
     }
 
-    fn note_failure(&mut self, target: TargetName, now: LogTime) {
+    /// Whether another target has traffic and lives.
+    pub(crate) fn has_survivor_beside(&self, target: &TargetName) -> bool {
+        // A region with servers is as alive as they are.
+        let has_own_verdict = |other: &TargetName| {
+            other.server.is_some() || self.address_verdicts(&other.region).next().is_none()
+        };
+        self.targets().filter(has_own_verdict).any(|other| {
+            other.is_apart_from(target)
+                && self.serves(&other)
+                && self.target_down_since(&other).is_none()
+        })
+    }
+
+    fn note_failure(&mut self, target: TargetName, version: Version, now: LogTime) {
+        let is_total = version.knows_restarts() && !self.has_survivor_beside(&target);
         if let Some(present) = self
             .placement()
             .filter(|_| !self.is_only_observed())
             .cloned()
         {
-            self.falls.note_failure(target, &present, self.onset(), now);
+            self.falls
+                .note_failure(target, &present, is_total, self.onset(), now);
         }
     }
 }

@@ -88,7 +88,7 @@ impl State {
             if let Some(service) = self.services.get_mut(&name) {
                 service.health.note_servers(addresses);
                 if notes_falls {
-                    service.note_deaths(self.log_time);
+                    service.note_deaths(self.version.number, self.log_time);
                 }
             }
         }
@@ -96,7 +96,7 @@ impl State {
             if let Some(service) = self.services.get_mut(&name) {
                 service.health.note_region(region, verdict, self.log_time);
                 if notes_falls {
-                    service.note_deaths(self.log_time);
+                    service.note_deaths(self.version.number, self.log_time);
                 }
             }
         }

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use crate::decision::cause::Cause;
+use crate::decision::placement::Placement;
 use crate::decision::switch::Switch;
 use crate::delivery::records::Delivery;
 use crate::log::command::Response;
 use crate::log::refusal::Refusal;
-use crate::model::names::{Epoch, ServiceName};
+use crate::model::names::{Epoch, RegionName, ServiceName};
 use crate::model::service::{Failback, LEASE, LONGEST_TIME, Policy, Service};
 use crate::model::stamp::Stamp;
 use crate::model::step::Work;
@@ -49,10 +50,18 @@ impl State {
             self.holds.server_drains.keys(),
         );
 
+        let revised = before.as_ref().filter(|_| has_new_answers);
+        let placement = revised.and_then(|before| self.first_placement_under(before, service));
+        let version = self.version.number;
+        let gets_no_traffic = |region: &RegionName, address| {
+            let first = placement.as_ref().filter(|_| version.places_every_write());
+            first.is_some_and(|first| first.dropped_in(region).contains(&address))
+        };
         let earlier_endpoints = self.health.endpoints_of(self.services.get(&service.name));
-        state
-            .file
-            .accept(self.health.number_endpoints(before.as_ref(), service));
+        let endpoints = self
+            .health
+            .number_endpoints(before.as_ref(), service, gets_no_traffic);
+        state.file.accept(endpoints);
         self.shortcuts.are_proofs_closed = false;
         self.services.insert(service.name.clone(), state);
         self.shortcuts
@@ -64,8 +73,8 @@ impl State {
         {
             self.health.refresh_opinions(revised);
         }
-        if has_new_answers {
-            self.decide_revision(stamp, &service.name, by)?;
+        if let Some(placement) = placement {
+            self.decide_revision(stamp, &service.name, placement, by)?;
         }
         self.keep_wall(stamp.wall);
         self.health.catalogue_at = stamp.index;
@@ -77,15 +86,12 @@ impl State {
         &mut self,
         stamp: Stamp,
         name: &ServiceName,
+        placement: Placement,
         by: &str,
     ) -> Result<(), Refusal> {
         let evidence = self.health(self.known_service(name)?).evidence(vec![]);
         let version = self.version.number;
         let state = self.service_mut(name)?;
-        let Some(before) = state.placement() else {
-            return Ok(());
-        };
-        let placement = before.fitted_to(state.config(), state.drained_servers());
         let from = Some(placement.primary.clone());
         let cause = Cause::Revise { by: by.to_owned() };
         state.decide(

@@ -2,7 +2,7 @@
 
 use crate::decision::cause::{Author, Destination, Subject};
 use crate::decision::rollout::{RolloutChange, RolloutStatus};
-use crate::decision::switch::Intent;
+use crate::decision::switch::{Intent, Switch};
 use crate::log::command::Response;
 use crate::log::refusal::Refusal;
 use crate::model::names::{Epoch, ServiceName};
@@ -12,18 +12,42 @@ use crate::state::State;
 impl State {
     pub(crate) fn authorise(&mut self, stamp: Stamp, intent: &Intent) -> Result<Epoch, Refusal> {
         let switch = self.check_intent(stamp, intent)?;
+        if switch.cause.powers().author == Author::Person {
+            self.service_mut(&intent.service)?.obey_person(&switch);
+        }
+        self.begin_switch(stamp, &intent.service, switch)?;
+        Ok(intent.epoch)
+    }
+
+    /// Makes a request again that a change of servers has displaced.
+    fn repeat_request(&mut self, stamp: Stamp, request: &Intent) -> Result<(), Refusal> {
+        let is_persons = request.cause.powers().author == Author::Person;
+        if is_persons && self.version.number.places_every_write() {
+            let planner = self.planner(self.known_service(&request.service)?);
+            let switch = planner.check_all_but_rules(stamp, request)?;
+            if switch.procedure.is_some() {
+                return self.begin_switch(stamp, &request.service, switch);
+            }
+        }
+        self.authorise(stamp, request).map(drop)
+    }
+
+    fn begin_switch(
+        &mut self,
+        stamp: Stamp,
+        name: &ServiceName,
+        switch: Switch,
+    ) -> Result<(), Refusal> {
+        let epoch = switch.epoch;
         let counts_as_flapping =
             switch.cause.counts_as_flapping() && self.version.number.counts_flapping();
         let wall = self.wall;
 
-        let service = self.service_mut(&intent.service)?;
+        let service = self.service_mut(name)?;
         let displaced = service
             .request_to_repeat()
             .filter(|_| switch.cause.powers().subject == Subject::Servers);
         service.recent.record(stamp.at, counts_as_flapping);
-        if switch.cause.powers().author == Author::Person {
-            service.obey_person(&switch);
-        }
         // One server more or less ends no plan.
         if switch.cause.powers().destination != Destination::Adjusted {
             let unsent = service.withdraws_unsent(&switch).then(|| service.epoch());
@@ -34,26 +58,24 @@ impl State {
         let has_addresses = !service.health.servers().is_empty();
         if switch.procedure.is_some() {
             service.begin_steps(switch);
-            self.advance_steps(stamp, &intent.service)?;
+            self.advance_steps(stamp, name)?;
         } else {
             service.decide(switch, stamp);
         }
 
         // A verdict ignores the addresses that are left out.
         if has_addresses {
-            self.refresh_verdicts_of(&intent.service..=&intent.service);
+            self.refresh_verdicts_of(name..=name);
         }
         if let Some(request) = displaced {
-            // If a rule forbids it now, it could not have gone on either.
-            let _ = self.authorise(
-                stamp,
-                &Intent {
-                    epoch: intent.epoch.next(),
-                    ..request
-                },
-            );
+            let request = Intent {
+                epoch: epoch.next(),
+                ..request
+            };
+            // If it is refused now, it could not have gone on either.
+            let _ = self.repeat_request(stamp, &request);
         }
-        Ok(intent.epoch)
+        Ok(())
     }
 
     pub(crate) fn change_rollout(

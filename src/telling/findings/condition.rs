@@ -29,14 +29,16 @@ impl Severity {
 pub enum Condition {
     /// Regions or servers die in turn as they get traffic. That explains why they are down.
     Overload,
-    /// A region that gets traffic is down.
+    /// DNS answers a region that is down.
     Down,
     /// There is no quorum, and this node's probes of a region that gets traffic fail.
     Failing,
     /// DNS does not answer the active region of a service without records.
     WrongAnswer,
-    /// A dead server of a live region is in the records.
+    /// DNS answers a dead server of a live region.
     DeadServer,
+    /// A region or a server that gets traffic fails more often than `fall` allows.
+    Degraded,
     /// The steps of a switch need a person.
     Held,
     NoWrites,
@@ -80,6 +82,12 @@ impl Condition {
                 Urgent,
                 "sends users to a dead server",
                 "send users to a dead server",
+            ),
+            Self::Degraded => (
+                "degraded",
+                Urgent,
+                "fails for some users",
+                "fail for some users",
             ),
             Self::WrongAnswer => (
                 "wrong-answer",
@@ -141,6 +149,7 @@ impl Condition {
             Self::Overload => Some("users get errors again and again"),
             Self::Down => Some("users are sent to a dead region"),
             Self::DeadServer => Some("some users are sent to a dead server"),
+            Self::Degraded => Some("requests of users fail more often than `fall` allows"),
             Self::WrongAnswer => Some("users get a wrong answer from DNS, or none"),
             Self::NoWrites => Some("users cannot write"),
             _ => None,

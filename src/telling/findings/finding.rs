@@ -5,6 +5,7 @@ use std::fmt;
 
 use quorate_rules::{ServiceName, Topic};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::{Condition, Severity};
 use crate::findings::kind::FindingKind;
 use crate::findings::topic::key_of_finding;
@@ -23,8 +24,8 @@ pub struct Finding {
     pub text: String,
     /// It may quote the text of others.
     pub cause: Option<String>,
-    /// What to type next. It has only Quorate's own words and validated names.
-    pub command: Option<String>,
+    /// What to type next.
+    pub command: Option<Advice>,
     /// Those that its text or its cause may have.
     pub pointers: Vec<Pointer>,
     /// A person has asked for it, and no user suffers. It wakes nobody.
@@ -80,10 +81,9 @@ impl Finding {
         self
     }
 
-    /// Takes the words after `quoratectl`.
     #[must_use]
-    pub fn with_command(mut self, words: impl fmt::Display) -> Self {
-        self.command = Some(format!("quoratectl {words}"));
+    pub fn with_command(mut self, command: Advice) -> Self {
+        self.command = Some(command);
         self
     }
 
@@ -142,7 +142,9 @@ impl Finding {
     pub fn sentence(&self) -> String {
         let words = self.to_string();
         match &self.command {
-            Some(command) if self.kind == FindingKind::FROZEN && !words.contains(command) => {
+            Some(command)
+                if self.kind == FindingKind::FROZEN && !words.contains(&command.to_string()) =>
+            {
                 format!("{words}; `{command}` ends that")
             }
             Some(command) if !words.contains("`quoratectl ") => {

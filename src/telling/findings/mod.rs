@@ -7,6 +7,7 @@
 //! | `survey`, `end` | looks for all kinds; ends their notices |
 //! | `topic` | which finding a topic of the log stands for |
 
+pub(crate) mod advice;
 pub(crate) mod condition;
 pub(crate) mod end;
 pub(crate) mod finding;

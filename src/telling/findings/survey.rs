@@ -1,12 +1,16 @@
 //! Looks for every kind of finding in a service, or in the whole cluster.
 
+use std::collections::BTreeMap;
+
 use quorate_rules::{Region, RegionName, ServiceName, ServiceState};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
 use crate::findings::kind::FindingKind;
 use crate::state::ClusterState;
 use crate::status::service::ServiceStatus;
+use crate::status::users::Harm;
 
 /// What the findings of a service come from.
 pub(crate) struct Survey<'a> {
@@ -14,6 +18,7 @@ pub(crate) struct Survey<'a> {
     pub service: &'a ServiceState,
     pub status: &'a ServiceStatus,
     pub name: &'a ServiceName,
+    harms: BTreeMap<&'a RegionName, Harm>,
 }
 
 impl ClusterState {
@@ -32,11 +37,14 @@ impl ClusterState {
 
     /// The same, for a caller that has the status already.
     pub fn findings_with(&self, service: &ServiceState, status: &ServiceStatus) -> Vec<Finding> {
+        let regions = service.config().regions.iter();
+        let harms = regions.map(|region| (&region.name, self.harm_in(service, region)));
         let survey = Survey {
             state: self,
             service,
             status,
             name: &service.config().name,
+            harms: harms.collect(),
         };
         let mut findings = vec![];
         for FindingKind(kind) in FindingKind::all() {
@@ -62,8 +70,13 @@ impl Survey<'_> {
     }
 
     /// A command with the name of the service.
-    pub fn command(&self, words: &str) -> String {
-        format!("{words} {}", self.name)
+    pub fn advice(&self, command: fn(ServiceName) -> Advice) -> Advice {
+        command(self.name.clone())
+    }
+
+    /// What fails for the users of a region.
+    pub fn harm_in(&self, region: &RegionName) -> &Harm {
+        &self.harms[region]
     }
 
     /// Findings about a region's health weigh nothing while people have set the region aside.
@@ -75,7 +88,7 @@ impl Survey<'_> {
                 finding.text += &format!(" while {drain}");
                 finding = finding.planned_if(true).with_condition(Condition::Fine);
             }
-            finding.with_command(self.command("verdict get"))
+            finding.with_command(self.advice(Advice::Verdict))
         };
         found.into_iter().map(weigh).collect()
     }

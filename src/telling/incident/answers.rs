@@ -1,6 +1,8 @@
 //! Follows what the nameservers of a service may answer, and with which TTL.
 
-use quorate_rules::{Clock, LogTime, Record, ServiceState, TargetName};
+use quorate_rules::{
+    Clock, LogTime, Record, RecordValue, Region, ServiceState, TargetName, Version,
+};
 
 use crate::incident::book::Incidents;
 use crate::incident::caches::{CachedTarget, Caches};
@@ -23,7 +25,7 @@ impl Caches {
         caches
     }
 
-    pub fn follow(&mut self, service: &ServiceState, at: LogTime, now: u64) {
+    pub fn follow(&mut self, service: &ServiceState, version: Version, at: LogTime, now: u64) {
         let is_published = is_published(service, at);
         self.follow_ttl(service, is_published, now);
 
@@ -33,7 +35,7 @@ impl Caches {
         };
         let is_answered = |name: &TargetName| {
             let mut records = service.delivery().records().iter();
-            let was_answered = || self.times_of(name).open_since().is_some();
+            let was_answered = || self.is_answered(name);
             sends_users_to(service, &name.region, at)
                 && (name.server.is_none()
                     || name.is_in(placement)
@@ -42,6 +44,17 @@ impl Caches {
         };
         let answered: Vec<_> = cacheable_targets(service).filter(is_answered).collect();
         self.set_answered(&answered, now);
+
+        if !version.hashes_telling() {
+            let has_users = |region: &Region, value: &RecordValue| {
+                answered.contains(&TargetName {
+                    region: region.name.clone(),
+                    server: value.address(),
+                })
+            };
+            let expiry = is_published.then(|| self.expiry(now).max(self.expires));
+            self.dead_values.follow(service, has_users, now, expiry);
+        }
     }
 
     fn follow_ttl(&mut self, service: &ServiceState, is_published: bool, now: u64) {
@@ -89,12 +102,12 @@ impl Follower<'_> {
             .clock
             .moment(self.rules.log_time())
             .elapsed;
-        let name = &service.config().name;
+        let (name, version) = (&service.config().name, self.rules.version().number);
         if let Some(caches) = book.caches.get_mut(name) {
-            caches.follow(service, self.rules.log_time(), now);
+            caches.follow(service, version, self.rules.log_time(), now);
         } else {
             let mut caches = Caches::new(service, &self.rules.outages().clock, now);
-            caches.follow(service, self.rules.log_time(), now);
+            caches.follow(service, version, self.rules.log_time(), now);
             book.caches.insert(name.clone(), caches);
         }
     }

@@ -3,6 +3,8 @@
 use quorate_rules::{ENDLESS, Record, Sabotage, Spans, TargetName};
 use serde::{Deserialize, Serialize};
 
+use crate::incident::dead_values::DeadValues;
+
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Caches {
     /// The TTLs at the providers, where the file does not tell them.
@@ -12,6 +14,9 @@ pub(crate) struct Caches {
     /// When the last answer with an earlier, higher TTL expires.
     pub(super) expires: u64,
     pub(super) targets: Vec<CachedTarget>,
+    /// From version 2 on.
+    #[serde(default, skip_serializing_if = "DeadValues::is_empty")]
+    pub(crate) dead_values: DeadValues,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +45,12 @@ impl Caches {
         self.ttl.max(left.try_into().unwrap_or(u32::MAX))
     }
 
+    /// Whether a nameserver may answer a target now.
+    pub fn is_answered(&self, name: &TargetName) -> bool {
+        let mut targets = self.targets.iter();
+        targets.any(|target| target.name == *name && target.times.open_since().is_some())
+    }
+
     /// When users may get a target.
     pub fn times_of(&self, name: &TargetName) -> Spans {
         let target = self.targets.iter().find(|target| target.name == *name);
@@ -52,12 +63,14 @@ impl Caches {
     pub fn run_out(&mut self, now: u64) {
         self.set_answered(&[], now);
         self.found.clear();
+        self.dead_values = DeadValues::default();
         if self.ttl > 0 {
             self.lower_ttl(0, now);
         }
     }
 
     pub fn forget_before(&mut self, oldest: u64) {
+        self.dead_values.forget_before(oldest);
         self.targets.retain_mut(|target| {
             target.times.forget_before(oldest);
             !target.times.is_empty()
@@ -98,7 +111,7 @@ impl Caches {
     }
 
     /// When an answer expires that a nameserver gives now.
-    fn expiry(&self, now: u64) -> u64 {
+    pub(super) fn expiry(&self, now: u64) -> u64 {
         if Sabotage::IgnoreCaches.active() {
             return now;
         }

@@ -7,7 +7,7 @@
 //! | `book`, `stored` | the incidents that are kept, to which one an outage belongs, and their form in a snapshot |
 //! | `impact`, `waves`, `dead_targets` | what an incident keeps of one service |
 //! | `follow` | brings them up to date after each entry |
-//! | `exposure`, `answers`, `caches`, `ttl` | when users could get a region or a server |
+//! | `exposure`, `answers`, `caches`, `dead_values`, `ttl` | when users could get a region or a server |
 //! | `outages`, `count`, `periods` | the figures that follow |
 //! | `v0` | the figures of cluster version 0 |
 
@@ -16,6 +16,7 @@ pub(crate) mod book;
 pub(crate) mod caches;
 pub(crate) mod count;
 pub(crate) mod dead_targets;
+pub(crate) mod dead_values;
 pub(crate) mod exposure;
 pub(crate) mod follow;
 pub(crate) mod impact;

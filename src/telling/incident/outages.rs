@@ -57,6 +57,9 @@ impl RegionOutages {
                 .servers
                 .extend(life.server.map(|address| (address, part)));
         }
+        let replaced = caches.dead_values.times_in(&region.name);
+        outages.affected.add(&replaced);
+        outages.all.add(&replaced);
         outages
     }
 

@@ -292,7 +292,7 @@ impl ClusterState {
         let service = self.services().get(name);
         // What held it is not known any more.
         if is_over && service.is_some_and(|it| it.config().has_steps()) {
-            return "switch stuck";
+            return "steps or records stuck";
         }
         service
             .and_then(|it| self.sequencer(it).step_hold())

@@ -39,6 +39,8 @@ pub enum DrainHold {
     /// Nobody knows where the records lead.
     Drift(String),
     LastLiveRegion,
+    /// Steps may promote a database, so they need a verdict on the region that they leave.
+    Undecided(RegionName),
     /// Without the server, its region would have fewer than so many that probes see up.
     TooFewServers(RegionName, usize),
     Rule(Box<RuleResult>),
@@ -54,13 +56,17 @@ impl fmt::Display for DrainHold {
             Self::Drift(what) => write!(f, "a record was changed outside Quorate: {what}"),
             Self::Steps(hold) => hold.fmt(f),
             Self::LastLiveRegion => f.write_str("no other region is up"),
+            Self::Undecided(region) => write!(
+                f,
+                "too few sites agree on {region}, and its steps need a verdict"
+            ),
             Self::TooFewServers(region, 1) => write!(
                 f,
-                "no other server of {region} is probed and ready; `quoratectl region drain {region}` moves all its traffic"
+                "no other server of {region} is probed and ready; `quoratectl region drain {region} --reason TEXT` moves all its traffic"
             ),
             Self::TooFewServers(region, least) => write!(
                 f,
-                "{region} needs {least} live servers, by `min_up` or `need`; `quoratectl region drain {region}` moves all its traffic"
+                "{region} needs {least} live servers, by `min_up` or `need`; `quoratectl region drain {region} --reason TEXT` moves all its traffic"
             ),
             Self::Rule(result) => write!(f, "{}: {}", result.rule, result.detail),
             Self::Rollout(wait) => write!(f, "the rollout waits: {wait}"),
@@ -114,6 +120,9 @@ impl ClusterState {
             .into_iter()
             .rfind(leaves_it)
         {
+            None if !service.is_live(region) && service.verdict(region) == Verdict::Undecided => {
+                DrainHold::Undecided(region.clone())
+            }
             None => DrainHold::LastLiveRegion,
             Some(intent) => match self.placement_without(service, region, &intent) {
                 Ok(placement) => return DrainProgress::Due(placement),

@@ -9,6 +9,7 @@ use quorate_rules::{
     human_duration, join,
 };
 
+use crate::findings::advice::Advice;
 use crate::state::ClusterState;
 use crate::status::drain::DrainProgress;
 use crate::status::failure::cause_of_failure;
@@ -115,9 +116,12 @@ impl ClusterState {
             ));
         }
         if let Some(Excursion { home, .. }) = service.practice_away() {
-            explanation.conclusion.push_str(&format!(
-                " This is practice: traffic returns to {home} after a minute."
-            ));
+            let when = match self.rollouts(service).rule_against_return() {
+                Some(result) => format!("when the rule {} passes: {}", result.rule, result.detail),
+                None => "after a minute".to_owned(),
+            };
+            explanation.conclusion +=
+                &format!(" This is practice: traffic returns to {home} {when}.");
         }
         if let Some(drift) = self.drift(service) {
             // This comes first: the active region's health says nothing while DNS answers something else.
@@ -168,9 +172,9 @@ impl ClusterState {
             return None;
         }
 
-        let intent = service.next_intent(to, by_a_person(is_outage));
+        let intent = service.next_intent(to, by_a_person(is_outage, BTreeSet::new()));
         let refusal = self.check_intent(self.present_stamp(), &intent).err();
-        let command = self.command_for(service, &intent);
+        let command = self.command_for(service, to, is_outage);
         let (blocked_by, conclusion) = match &refusal {
             None => {
                 let command = command
@@ -180,7 +184,7 @@ impl ClusterState {
             }
             Some(Refusal::Rule { rule, detail }) => {
                 let advice = match command {
-                    Some(command) => format!(" To switch anyway: `{command}`."),
+                    Some(command) => format!(" To switch anyway: {}.", command.with_risk()),
                     None => self.describe_failure(service, to),
                 };
                 (
@@ -282,15 +286,32 @@ impl ClusterState {
 
     /// How a person replaces values of no region, if a record has such values and some region is up.
     fn overwrite_advice(&self, service: &ServiceState) -> Option<String> {
-        if !service.has_foreign_values() || service.config().observe_only {
+        if service.config().observe_only {
             return None;
         }
-        if service.would_skip_steps() {
+        if service.would_skip_steps() && (service.has_foreign_values() || service.error().is_some())
+        {
+            let waiting = if service.error().is_some() {
+                " Quorate goes on by itself once it can read every record."
+            } else {
+                ""
+            };
+            // Without a primary, no gate has a lag to measure.
+            let intent = service.next_intent(service.home()?, by_a_person(false, BTreeSet::new()));
+            let rules = self
+                .check_rules(&intent)
+                .into_iter()
+                .map(|result| result.rule);
+            let gates: BTreeSet<_> = rules.filter(|rule| rule.is_gate()).collect();
+            let gates = join(gates.iter().map(|gate| format!(" --override {gate}")), "");
             return Some(format!(
-                " To overwrite it without any step, name the region that already takes the writes: \
-                 `quoratectl switch start {} --to REGION --override drift`.",
+                "{waiting} To overwrite it without any step, name the region that already takes the writes: \
+                 `quoratectl switch start {} --to REGION --override drift{gates}`.",
                 service.config().name
             ));
+        }
+        if !service.has_foreign_values() {
+            return None;
         }
         let to = service
             .primary()
@@ -298,7 +319,7 @@ impl ClusterState {
             .chain(service.others())
             .find(|to| service.verdict(to) == Verdict::Up)?;
         let command = self.switch_command(service, to)?;
-        Some(format!(" To overwrite it: `{command}`."))
+        Some(format!(" To overwrite it: {}.", command.with_risk()))
     }
 
     /// Where an automatic switch will move the traffic if nothing changes, and after what time.
@@ -366,8 +387,8 @@ impl ClusterState {
             .dead_server_with_traffic()
             .filter(|_| !explanation.due && self.would_person_change_servers(service));
         let command = repair.and_then(|_| self.switch_command(service, service.primary()?));
-        let advice =
-            command.map(|command| format!(" To take the dead server out now: `{command}`."));
+        let advice = command
+            .map(|command| format!(" To take the dead server out now: {}.", command.with_risk()));
         Some(format!(
             "{change}. {outcome}.{}{}",
             join(open, ""),
@@ -378,7 +399,7 @@ impl ClusterState {
     /// Whether a person's switch to the primary would choose other servers than the records have.
     fn would_person_change_servers(&self, service: &ServiceState) -> bool {
         service.placement().is_some_and(|present| {
-            let intent = service.next_intent(&present.primary, by_a_person(false));
+            let intent = service.next_intent(&present.primary, by_a_person(false, BTreeSet::new()));
             !service.config().observe_only
                 && self
                     .planner(service)
@@ -494,7 +515,7 @@ impl ClusterState {
                 .switch_command(service, to)
                 .filter(|_| !service.config().observe_only);
             let advice = command
-                .map(|command| format!(". If {active} is really down: `{command}`"))
+                .map(|command| format!(". If {active} is really down: {}", command.with_risk()))
                 .unwrap_or_default();
             format!(
                 "No switch: a site ignores the failures of a new probe until it has seen it pass{advice}"
@@ -524,10 +545,16 @@ impl ClusterState {
                     Some(command)
                         if service.verdict(to) == Verdict::Up || service.is_partly_up(to) =>
                     {
-                        format!(" To switch now: `{command}`.")
+                        format!(" To switch now: {}.", command.with_risk())
                     }
-                    Some(command) => format!(" Only if you know that {to} works: `{command}`."),
-                    None => format!(" {to} is down too, so a switch there would not help."),
+                    Some(command) => format!(
+                        " Only if you know that {to} works: {}.",
+                        command.with_risk()
+                    ),
+                    None if service.verdict(to) == Verdict::Down => {
+                        format!(" {to} is down too, so a switch there would not help.")
+                    }
+                    None => String::new(),
                 });
             }
         }
@@ -593,41 +620,53 @@ impl ClusterState {
         )
     }
 
-    /// What an operator types to switch to a region now, whatever blocks the cluster. `None` if that region is down.
-    pub fn switch_command(&self, service: &ServiceState, to: &RegionName) -> Option<String> {
-        self.command_for(service, &service.next_intent(to, by_a_person(false)))
+    /// What an operator types to switch to a region now, whatever blocks the cluster.
+    ///
+    /// `None` if that region is down, if the cluster would refuse the switch, or if it would go round the steps.
+    pub fn switch_command(&self, service: &ServiceState, to: &RegionName) -> Option<Advice> {
+        self.command_for(service, to, false)
     }
 
-    fn command_for(&self, service: &ServiceState, intent: &Intent) -> Option<String> {
-        let Intent {
-            service: name,
-            to,
-            cause,
-            ..
-        } = intent;
-        if service.verdict(to) == Verdict::Down && !service.takes_over_in_part(to, cause) {
+    fn command_for(
+        &self,
+        service: &ServiceState,
+        to: &RegionName,
+        is_outage: bool,
+    ) -> Option<Advice> {
+        let plain = service.next_intent(to, by_a_person(is_outage, BTreeSet::new()));
+        let is_down =
+            service.verdict(to) == Verdict::Down && !service.takes_over_in_part(to, &plain.cause);
+        if is_down || service.would_skip_steps() {
             return None;
         }
-        let mut command = format!("quoratectl switch start {name} --to {to}");
-        if cause.declares_outage() {
-            command.push_str(" --outage");
-        }
-        for result in self
-            .check_rules(intent)
-            .iter()
-            .filter(|result| !result.permits())
-        {
-            command.push_str(&format!(" --override {}", result.rule));
-        }
-        Some(command)
+
+        let blocking = self
+            .check_rules(&plain)
+            .into_iter()
+            .filter(|result| !result.permits());
+        let mut overrides: Vec<_> = blocking.map(|result| result.rule).collect();
+        overrides.dedup();
+        let cause = by_a_person(is_outage, overrides.iter().copied().collect());
+        let forced = Intent {
+            epoch: service.next_epoch(&cause),
+            cause,
+            ..plain
+        };
+        self.check_intent(self.present_stamp(), &forced).ok()?;
+        Some(Advice::Switch {
+            service: forced.service,
+            to: forced.to,
+            is_outage,
+            overrides,
+        })
     }
 }
 
-fn by_a_person(is_outage: bool) -> Cause {
+fn by_a_person(is_outage: bool, overrides: BTreeSet<Rule>) -> Cause {
     Cause::Manual {
         by: String::new(),
         reason: String::new(),
-        overrides: BTreeSet::new(),
+        overrides,
         is_outage,
     }
 }

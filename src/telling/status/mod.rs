@@ -24,6 +24,7 @@ pub(crate) mod step_defects;
 pub(crate) mod survivors;
 pub(crate) mod switch;
 pub(crate) mod unanimity;
+pub(crate) mod users;
 pub(crate) mod version;
 pub(crate) mod warnings;
 pub(crate) mod watchdogs;

@@ -3,7 +3,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_rules::{Cause, Intent, Placement, Rule, Sentence, ServiceName, ServiceState};
+use quorate_rules::{
+    Cause, Intent, Placement, Rule, Sabotage, Sentence, ServiceName, ServiceState, Switch,
+};
 
 use crate::state::ClusterState;
 
@@ -92,6 +94,28 @@ impl ClusterState {
             to,
             wait: self.wait_for_rules(intent)?,
         })
+    }
+
+    /// Whether to advise the way home: it is open, and it undoes nothing that a person chose. After a rollout, home has the old release.
+    pub fn should_go_home(&self, service: &ServiceState) -> bool {
+        let is_persons = |switch: &Switch| {
+            matches!(
+                switch.cause,
+                Cause::Manual { .. } | Cause::Rollout { .. } | Cause::Outside
+            )
+        };
+        // Either traffic has left home, or a person has sent it on since then.
+        let is_decisive = |switch: &&Switch| {
+            switch.took_effect().is_some()
+                && switch.changes_primary()
+                && (switch.from.as_ref() == service.home() || is_persons(switch))
+        };
+        let was_forced = service.switches().find(is_decisive).is_some_and(|switch| {
+            switch.cause.departure().is_some() || Sabotage::AlwaysAdviseHome.active()
+        });
+        was_forced
+            && service.away_since().is_some()
+            && matches!(self.homecoming(service), Homecoming::Ready(_))
     }
 
     /// Home must be as good as for an automatic failback, but a person waits for no `steady` and no window.

@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::findings::advice::Advice;
+
 /// A screen that shows the command anyway can leave the phrase out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Pointer {
@@ -12,16 +14,14 @@ pub struct Pointer {
 }
 
 impl Pointer {
-    /// Takes the words after `quoratectl`.
-    pub fn to(words: impl fmt::Display) -> Self {
-        Self::after(':', words)
+    pub fn to(command: &Advice) -> Self {
+        Self::after(':', command)
     }
 
-    pub fn after(mark: char, words: impl fmt::Display) -> Self {
-        let command = format!("quoratectl {words}");
+    pub fn after(mark: char, command: &Advice) -> Self {
         Self {
             phrase: format!("{mark} see `{command}`"),
-            command,
+            command: command.to_string(),
         }
     }
 

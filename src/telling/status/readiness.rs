@@ -10,6 +10,7 @@ use quorate_rules::{
     SlowHeartbeat, Verdict,
 };
 
+use crate::findings::advice::Advice;
 use crate::state::ClusterState;
 use crate::status::pointer::Pointer;
 use crate::status::step_defects::StepDefect;
@@ -43,7 +44,7 @@ pub enum Defect {
     WrongAnswer,
     /// A fence has a later epoch than the log. The command continues above it; there is none until its region is known to be up.
     FenceAhead {
-        command: Option<String>,
+        command: Option<Advice>,
     },
     /// No majority of the sites has seen this probe pass.
     Unproven {
@@ -391,9 +392,9 @@ impl Defect {
     /// The command that says more.
     pub(crate) fn pointer(&self, service: &ServiceName) -> Option<Pointer> {
         let command = match self {
-            Self::NotAdopted | Self::Stalled | Self::Drift => "explain",
-            Self::WrongAnswer | Self::Steps(StepDefect::Fails { .. }) => "switch drill",
-            Self::Steps(StepDefect::Pending(_)) => "switch show",
+            Self::NotAdopted | Self::Stalled | Self::Drift => Advice::Explain,
+            Self::WrongAnswer | Self::Steps(StepDefect::Fails { .. }) => Advice::Drill,
+            Self::Steps(StepDefect::Pending(_)) => Advice::SwitchShow,
             Self::Standby {
                 why: Hindrance::Rule(result),
                 ..
@@ -403,11 +404,11 @@ impl Defect {
                 ..
             }
             | Self::Disputed { .. }
-            | Self::MinActive(_) => "verdict get",
+            | Self::MinActive(_) => Advice::Verdict,
             Self::Nodes(gap) => return gap.pointer(service),
             _ => return None,
         };
-        Some(Pointer::to(format!("{command} {service}")))
+        Some(Pointer::to(&command(service.clone())))
     }
 
     /// Whether only readiness shows it. The others are a person's choice, or have a note and a notice of their own.

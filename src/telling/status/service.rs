@@ -1,13 +1,14 @@
 //! The status of a service: one pure function of verdicts, decision and delivery.
 
 use quorate_rules::{
-    LeftToPerson, NoWrites, Phase, RegionName, Rule, Sentence, ServiceState, Stalled, State,
-    Subject, Verdict,
+    Intent, LeftToPerson, NoWrites, Phase, RegionName, Rule, Sentence, ServiceState, Stalled,
+    State, Subject, Verdict,
 };
 
 use crate::state::ClusterState;
 use crate::status::forecast::{blocked_by, forecast_rules, intent_to_explain};
 use crate::status::readiness::Readiness;
+use crate::status::users::excesses;
 
 /// How a service is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +35,7 @@ pub enum FailoverStatus {
     NotNeeded,
     /// It is down, and the leader is about to decide, or runs the steps of its decision.
     Due,
-    /// It or one of its servers is down, and this rule keeps that in the records.
+    /// It or one of its servers is down or degraded, and this rule keeps that in the records.
     Blocked(Rule),
     /// It was down, and too few sites agree now, as after an election.
     Unknown,
@@ -99,7 +100,7 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
 /// A dead server that is kept in the records is an alarm, as a dead region is (invariant 24).
 fn status_of_servers(rules: &State, service: &ServiceState) -> FailoverStatus {
     let Some((region, address)) = service.dead_server_with_traffic() else {
-        return FailoverStatus::NotNeeded;
+        return status_of_degraded(rules, service);
     };
     let mut wanted = rules.moves(service).wanted_switches().into_iter();
     let change = wanted.find(|it| {
@@ -114,5 +115,47 @@ fn status_of_servers(rules: &State, service: &ServiceState) -> FailoverStatus {
         None if is_undecided => FailoverStatus::Unknown,
         None if service.is_unconfirmed() => FailoverStatus::Blocked(Rule::Frozen),
         Some(None) | None => FailoverStatus::NotNeeded,
+    }
+}
+
+/// So is what fails more often than `fall` allows: the service file has said that this is too much for users.
+fn status_of_degraded(rules: &State, service: &ServiceState) -> FailoverStatus {
+    let is_degraded = |region: &&RegionName| {
+        excesses(rules, service, region)
+            .any(|(target, excess)| excess.verdict() == Verdict::Down && service.serves(&target))
+    };
+    let Some(region) = service
+        .placement()
+        .and_then(|placement| placement.regions().find(is_degraded))
+    else {
+        return FailoverStatus::NotNeeded;
+    };
+    let takes_back =
+        || !service.is_active(region) && rules.rollouts(service).rollout_intent().is_some();
+    if service.pending().is_some() || takes_back() {
+        return FailoverStatus::Due;
+    }
+
+    let is_remedy = |intent: &Intent| match intent.cause.departure() {
+        Some(_) => intent.cause.leaving().or(service.primary()) == Some(region),
+        None => {
+            intent.cause.powers().subject == Subject::Servers
+                && intent.cause.region() == Some(region)
+        }
+    };
+    let remedies = rules
+        .moves(service)
+        .wanted_switches()
+        .into_iter()
+        .filter(is_remedy);
+    let blocks: Vec<_> = remedies
+        .map(|intent| rules.checks(service).blocking_rule(&intent))
+        .collect();
+    match blocks.first() {
+        None => FailoverStatus::Blocked(Rule::CandidateClean),
+        Some(Some(result)) if blocks.iter().all(Option::is_some) => {
+            FailoverStatus::Blocked(result.rule)
+        }
+        Some(_) => FailoverStatus::Due,
     }
 }

@@ -11,6 +11,7 @@ use quorate_rules::{
     WriteAccess, is_more,
 };
 
+use crate::findings::advice::Advice;
 use crate::state::ClusterState;
 use crate::status::pointer::Pointer;
 
@@ -43,6 +44,8 @@ pub enum Gap {
     },
     /// The standbys count as up, and fail too often to do so again after an election.
     ShakyStandby,
+    /// Too few nodes listen for the provider's health checks of a service without records.
+    NoPublicPort { listening: usize, voters: usize },
     /// The nodes have not checked their rights yet.
     Unchecked,
     /// With the reason of one node.
@@ -56,15 +59,14 @@ impl Gap {
 
     pub(crate) fn pointer(&self, service: &ServiceName) -> Option<Pointer> {
         match self {
-            Self::NoMajority => Some(Pointer::to("member list")),
+            Self::NoMajority => Some(Pointer::to(&Advice::MemberList)),
             Self::Unnoticed { .. }
             | Self::NoStandby {
                 region: Some(_), ..
             }
-            | Self::ShakyStandby => Some(Pointer::to(format!("verdict get {service}"))),
-            Self::CannotWrite(_) => {
-                Some(Pointer::to(format!("provider check --service {service}")))
-            }
+            | Self::ShakyStandby => Some(Pointer::to(&Advice::Verdict(service.clone()))),
+            Self::CannotWrite(_) => Some(Pointer::to(&Advice::CheckRecords(service.clone()))),
+            Self::NoPublicPort { .. } => Some(Pointer::to(&Advice::Drill(service.clone()))),
             Self::TooFewSites { .. }
             | Self::NoStandby { region: None, .. }
             | Self::DatabaseUnprobed { .. }
@@ -107,6 +109,9 @@ impl Gap {
                 "too few sites would notice a dead database in {region}, because `database_probe` does not count at {site}: {why}"
             ),
             Self::ShakyStandby => "the sites must see a standby pass `rise` checks in a row again, and it fails too often for that".to_owned(),
+            Self::NoPublicPort { listening, voters } => format!(
+                "only {listening} of {voters} nodes listen for the provider's health checks, with `public_http` under [node]"
+            ),
             Self::Unchecked => {
                 "the nodes have not checked yet that they can write the records".to_owned()
             }
@@ -124,6 +129,7 @@ impl Gap {
                 | Self::NoStandby { .. }
                 | Self::DatabaseUnprobed { .. }
                 | Self::ShakyStandby
+                | Self::NoPublicPort { .. }
         )
     }
 }
@@ -142,6 +148,7 @@ pub(super) struct Survivors<'a> {
     sites: u32,
     /// How many sites make a verdict.
     needed: u32,
+    needs_public_ports: bool,
     active: &'a RegionName,
     standbys: &'a [&'a RegionName],
 }
@@ -222,6 +229,7 @@ impl ClusterState {
             voters: self.voters().len(),
             sites: tally.sites,
             needed: tally.needed,
+            needs_public_ports: !service.config().has_records(),
             active,
             standbys,
         }
@@ -322,7 +330,19 @@ impl Survivors<'_> {
             return Some(Gap::NoMajority);
         }
         let gaps = leaders.iter().filter_map(|it| self.gap_under(it, &alive));
-        gaps.min()
+        gaps.min().or_else(|| self.gap_of_ports(&alive))
+    }
+
+    /// The provider follows a service without records only if most nodes answer its health checks.
+    fn gap_of_ports(&self, alive: &[&Survivor<'_>]) -> Option<Gap> {
+        let listening = alive
+            .iter()
+            .filter(|node| has_public_port(node.observations))
+            .count();
+        (self.needs_public_ports && listening * 2 <= self.voters).then_some(Gap::NoPublicPort {
+            listening,
+            voters: self.voters,
+        })
     }
 
     /// The smallest gap that handovers can leave, if `leader` is elected.
@@ -420,6 +440,12 @@ impl Survivors<'_> {
     fn are_enough(&self, sites: &BTreeSet<&Site>) -> bool {
         sites.len() >= self.needed as usize
     }
+}
+
+pub(super) fn has_public_port(node: &NodeObservations) -> bool {
+    node.self_check
+        .as_ref()
+        .is_none_or(|check| !check.lacks_public_port)
 }
 
 /// The sites that have such a node.

@@ -3,6 +3,7 @@
 use quorate_rules::{LoggedRun, NodeId, Opinion, Outcome, Region, ServiceState, Verdict};
 
 use crate::state::ClusterState;
+use crate::status::survivors::has_public_port;
 
 impl ClusterState {
     /// Whether each node could do its whole part in a failover to any region, and the others could do without it.
@@ -17,6 +18,7 @@ impl ClusterState {
                 .keys()
                 .all(|node| self.could_lead(*node, service))
             && self.has_spare_site(service)
+            && (service.config().has_records() || self.observations().values().all(has_public_port))
     }
 
     fn is_up_everywhere(&self, service: &ServiceState, region: &Region) -> bool {

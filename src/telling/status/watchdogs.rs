@@ -8,6 +8,7 @@ use quorate_rules::{
     COMMIT_TTL, NoWrites, RosterMember, Sabotage, ServiceState, instant, join, millis,
 };
 
+use crate::findings::advice::Advice;
 use crate::state::ClusterState;
 use crate::status::pointer::Pointer;
 
@@ -82,5 +83,5 @@ impl ClusterState {
 }
 
 pub(crate) fn watchdog_list(service: &ServiceState) -> Pointer {
-    Pointer::to(format!("watchdog list {}", service.config().name))
+    Pointer::to(&Advice::WatchdogList(service.config().name.clone()))
 }

@@ -175,6 +175,7 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
         warnings: quorate_rules::Warnings::default(),
     };
     let self_check = SelfCheck {
+        lacks_public_port: true,
         dns: [(
             "app".parse().unwrap(),
             quorate_rules::DnsOpinion::Wrong("no answer".to_owned()),

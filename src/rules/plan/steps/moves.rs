@@ -88,7 +88,7 @@ pub enum StepHold {
         successor: Option<RegionName>,
     },
     #[error(
-        "step `{step}` has failed: {why}; `quoratectl switch retry {service}` runs it again, and `quoratectl switch skip {service} {step} --reason …` goes on without it"
+        "step `{step}` has failed: {why}; `quoratectl switch retry {service}` runs it again, and `quoratectl switch skip {service} {step} --reason TEXT` goes on without it"
     )]
     Failed {
         service: ServiceName,
@@ -103,7 +103,7 @@ pub enum StepHold {
         why: WriterObstacle,
     },
     #[error(
-        "nothing is fenced, because the check of step `{step}` fails: {why}; `quoratectl switch retry {service}` checks again, `quoratectl switch abort {service}` calls the switch off, and `quoratectl switch skip {service} {PREFLIGHT} --reason …` takes the risk"
+        "nothing is fenced, because the check of step `{step}` fails: {why}; `quoratectl switch retry {service}` checks again, `quoratectl switch abort {service}` calls the switch off, and `quoratectl switch skip {service} {PREFLIGHT} --reason TEXT` takes the risk"
     )]
     Check {
         service: ServiceName,
@@ -111,7 +111,7 @@ pub enum StepHold {
         why: String,
     },
     #[error(
-        "the promotion waits, because {why}; if you are sure that {from} takes no writes, `quoratectl switch skip {service} {step} --reason …` goes on"
+        "the promotion waits, because {why}; if you are sure that {from} takes no writes, `quoratectl switch skip {service} {step} --reason TEXT` goes on"
     )]
     BeforePromotion {
         service: ServiceName,
@@ -130,7 +130,7 @@ impl StepHold {
     }
 }
 
-/// Nobody should override a rule while a switch that needs no override is coming.
+/// Nobody should override a rule while a switch that needs no override is coming. Only a gate asks for a person's judgement.
 fn way_on(
     service: &ServiceName,
     to: &RegionName,
@@ -139,9 +139,12 @@ fn way_on(
 ) -> String {
     match successor {
         Some(region) => format!("if that lasts, a new switch to {region} replaces it"),
-        None => {
-            format!("to go on, `quoratectl switch start {service} --to {to} --override {rule}`")
-        }
+        None if rule.is_gate() => format!(
+            "to go on, although that may lose writes, `quoratectl switch start {service} --to {to} --override {rule}`"
+        ),
+        None => format!(
+            "it goes on when the rule passes, and `quoratectl switch abort {service}` calls it off"
+        ),
     }
 }
 

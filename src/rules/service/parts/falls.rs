@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::decision::placement::Placement;
 use crate::decision::target::TargetName;
 use crate::model::names::LogTime;
+use crate::model::version::Version;
 use crate::sabotage::Sabotage;
 
 const REMEMBERED: usize = 128;
@@ -25,6 +26,9 @@ struct Fall {
     left: Option<LogTime>,
     /// It had just got the traffic of another target.
     is_under_load: bool,
+    /// No other target with traffic lived. From version 2 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_total: bool,
 }
 
 /// The falls of the last hour, the oldest first.
@@ -45,6 +49,7 @@ impl Falls {
         &mut self,
         target: TargetName,
         present: &Placement,
+        is_total: bool,
         onset: Duration,
         now: LogTime,
     ) {
@@ -69,6 +74,7 @@ impl Falls {
             at: now,
             left: None,
             is_under_load,
+            is_total,
         });
     }
 
@@ -122,7 +128,10 @@ impl Falls {
     }
 
     /// A swing needs a target that has recovered without traffic, and has died of it again. Targets that die for good make none.
-    pub fn swing(&self, memory: Duration, now: LogTime) -> Option<Swing<'_>> {
+    ///
+    /// A deploy that restarts servers in turn looks alike. But a restart leaves the others alive, and comes once. So from version 2 on,
+    /// two targets must each have died again, with all that shared their traffic.
+    pub fn swing(&self, memory: Duration, version: Version, now: LogTime) -> Option<Swing<'_>> {
         let recent = || self.0.iter().filter(|it| now <= it.at.after(memory));
         let under_load = || recent().filter(|it| it.is_under_load);
         let is_relapse = |fall: &&Fall| {
@@ -130,14 +139,19 @@ impl Falls {
                 before.target == fall.target && before.left.is_some() && before.at < fall.at
             })
         };
+        let turns = || under_load().filter(|fall| fall.is_total || !version.knows_restarts());
         let follows_other = |fall: &&Fall| {
-            under_load().any(|other| other.target.is_apart_from(&fall.target) && other.at < fall.at)
+            turns().any(|other| {
+                other.target.is_apart_from(&fall.target)
+                    && other.at < fall.at
+                    && (is_relapse(&other) || !version.knows_restarts())
+            })
         };
-        under_load().filter(is_relapse).find(follows_other)?;
+        turns().filter(is_relapse).find(follows_other)?;
         Some(Swing {
             targets: under_load().map(|it| &it.target).collect(),
             first: under_load().next()?.at,
-            last: under_load().next_back()?.at,
+            last: turns().next_back()?.at,
         })
     }
 }

@@ -17,7 +17,7 @@ pub enum WriterObstacle {
         by: String,
         reason: String,
     },
-    #[error("{region} has no watchdog: run `quoratectl {command} …` beside its database")]
+    #[error("{region} has no watchdog: run `quoratectl {command}` beside its database")]
     NoWatchdog {
         region: RegionName,
         /// For the fence that the service has.
@@ -157,9 +157,9 @@ impl ServiceState {
         let service = &self.config().name;
         let mut members = self.roster.members().iter();
         let command = if members.any(|member| member.report.guards_port) {
-            format!("watchdog run {service} {region}")
+            format!("watchdog run {service} {region} --port PORT -- AGENT")
         } else {
-            format!("lease run {service} {region} --watchdog")
+            format!("lease run {service} {region} --watchdog -- PROGRAM")
         };
         WriterObstacle::NoWatchdog {
             command,

@@ -2,6 +2,7 @@
 
 use quorate_rules::{NodeId, Topic};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
 use crate::findings::kind::{End, FindingKind, Kind, NoticeRules, NoticeTopic, Urgency};
@@ -47,7 +48,7 @@ fn blind_nodes(state: &ClusterState) -> impl Iterator<Item = Finding> {
                 Topic::Node(id),
                 format!("node {id} ({}) is blind", check.site),
             );
-            Some(finding.because(cause).with_command("member list"))
+            Some(finding.because(cause).with_command(Advice::MemberList))
         })
 }
 
@@ -89,11 +90,11 @@ impl FindingKind {
 
 impl Finding {
     pub fn of_failing_channel(name: &str) -> Self {
-        let pointer = Pointer::to("notify test");
+        let pointer = Pointer::to(&Advice::NotifyTest);
         let text = format!("no node can send to the channel `{name}`{pointer}");
         Self::about(Topic::Channel(name.to_owned()), text)
             .pointing([pointer])
-            .with_command("notify test")
+            .with_command(Advice::NotifyTest)
     }
 }
 
@@ -141,7 +142,11 @@ impl ClusterState {
             Topic::Channel(name) => Some(Finding::of_failing_channel(name)),
             &Topic::VERSION => {
                 let finding = Finding::about(Topic::VERSION, "the cluster will take a new version");
-                Some(finding.with_command("cluster version").planned_if(true))
+                Some(
+                    finding
+                        .with_command(Advice::ClusterVersion)
+                        .planned_if(true),
+                )
             }
             _ => None,
         })

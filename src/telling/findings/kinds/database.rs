@@ -2,6 +2,7 @@
 
 use quorate_rules::Topic;
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
 use crate::findings::kind::{
@@ -37,7 +38,7 @@ impl FindingKind {
 fn no_writes(survey: &Survey<'_>) -> Option<Finding> {
     let why = survey.status.no_writes.as_ref()?;
     let finding = Finding::about(Topic::NoWrites(survey.name.clone()), why.to_string());
-    Some(finding.with_command(survey.command("watchdog list")))
+    Some(finding.with_command(survey.advice(Advice::WatchdogList)))
 }
 
 fn word_writes(OpenNotice { service, .. }: &OpenNotice<'_>) -> String {
@@ -68,7 +69,7 @@ fn ailing_watchdog(survey: &Survey<'_>) -> Option<Finding> {
     Some(
         Finding::about(Topic::Watchdog(survey.name.clone()), text)
             .pointing([watchdog_list(survey.service)])
-            .with_command(survey.command("watchdog list")),
+            .with_command(survey.advice(Advice::WatchdogList)),
     )
 }
 
@@ -97,6 +98,6 @@ fn expiring_watchdogs(survey: &Survey<'_>) -> Option<Finding> {
     let text = survey.state.expiring_watchdogs(survey.service)?;
     Some(
         Finding::about(Topic::WatchdogCertificate(survey.name.clone()), text)
-            .with_command(survey.command("watchdog list")),
+            .with_command(survey.advice(Advice::WatchdogList)),
     )
 }

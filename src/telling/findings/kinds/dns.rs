@@ -2,6 +2,7 @@
 
 use quorate_rules::{DnsOpinion, ServiceState};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
 use crate::findings::kind::{End, FindingKind, Kind, NoticeRules, OpenNotice};
@@ -85,7 +86,7 @@ fn problem(survey: &Survey<'_>, kind: FindingKind, text: &str, cause: &str) -> F
     survey
         .finding(kind, "", text)
         .because((!cause.is_empty()).then(|| cause.to_owned()))
-        .with_command(survey.command("switch drill"))
+        .with_command(survey.advice(Advice::Drill))
 }
 
 fn without_records(service: &ServiceState) -> Vec<String> {

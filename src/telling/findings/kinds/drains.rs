@@ -1,14 +1,14 @@
 //! Regions and servers that people have taken out of service.
 
-use quorate_rules::{RegionName, ServiceState, TargetName, Topic, human_duration};
+use quorate_rules::{RegionName, Sabotage, ServiceState, TargetName, Topic, human_duration};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
 use crate::findings::kind::{End, FindingKind, Kind, NoticeRules, NoticeTopic, Urgency};
 use crate::findings::kinds::outage::REGION_DOWN_TOPIC;
 use crate::findings::survey::Survey;
 use crate::findings::topic::TopicMeaning;
-use crate::incident::exposure::sends_users_to;
 use crate::state::ClusterState;
 use crate::status::readiness::Defect;
 use crate::status::step_defects::StepDefect;
@@ -58,9 +58,9 @@ fn stopped_early(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
         human_duration(left)
     );
     let command = if of_region.is_some() {
-        "region list"
+        Advice::RegionList
     } else {
-        "server list"
+        Advice::ServerList
     };
     Some(
         survey
@@ -83,12 +83,12 @@ fn unfinished_drain(survey: &Survey<'_>, region: &RegionName) -> Option<Finding>
     {
         (
             format!("{region} is drained, and still gets traffic"),
-            "region list",
+            Advice::RegionList,
         )
     } else if survey.service.serves_drained(region) {
         (
             format!("a drained server of {region} still gets traffic"),
-            "server list",
+            Advice::ServerList,
         )
     } else {
         return None;
@@ -115,15 +115,15 @@ fn standby_drained(survey: &Survey<'_>) -> Option<Finding> {
     let standby = live().next()?;
     let text = format!("only the drained region {standby} could take over");
     let command = if service.is_drained(standby) {
-        "region list"
+        Advice::RegionList
     } else {
-        "server list"
+        Advice::ServerList
     };
     Some(
         survey
             .finding(FindingKind::STANDBY_DRAINED, "", text)
             .with_command(command)
-            .planned_if(true),
+            .planned_if(live().all(|region| service.is_out_of_service(region))),
     )
 }
 
@@ -148,14 +148,14 @@ fn drains(state: &ClusterState) -> Vec<Finding> {
             Topic::Drain(region.clone()),
             drain.describe(region).to_string(),
         )
-        .with_command("region list")
+        .with_command(Advice::RegionList)
     });
     let servers = state.server_drains().iter().map(|(address, drain)| {
         Finding::about(
             Topic::ServerDrain(*address),
             drain.describe_server(*address).to_string(),
         )
-        .with_command("server list")
+        .with_command(Advice::ServerList)
     });
     regions
         .chain(servers)
@@ -175,9 +175,10 @@ fn word_undrained(_: &ClusterState, topic: &Topic) -> String {
 impl ClusterState {
     /// Whether people have taken a region out of service, so that its health is their own affair.
     pub(crate) fn is_set_aside(&self, service: &ServiceState, region: &RegionName) -> bool {
-        service.counts_as_drained(region)
+        service.is_out_of_service(region)
             && !service.has_traffic(region)
-            && !sends_users_to(service, region, self.log_time())
+            && !self.is_answered(service, &TargetName::region(region))
+            && !Sabotage::RingForDrained.active()
     }
 
     /// Whether a defect lies in a region that people have taken out of service.

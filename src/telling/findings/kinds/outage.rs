@@ -1,17 +1,20 @@
 //! Users are sent to something dead, or would be if traffic had not moved.
 
+use std::net::IpAddr;
+
 use quorate_rules::{RegionName, Rule, ServiceState, Tally, TargetName, Topic, Verdict, join};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
 use crate::findings::kind::{
     End, FindingKind, Kind, NoticeRules, NoticeTopic, OpenNotice, Urgency,
 };
 use crate::findings::survey::Survey;
-use crate::incident::exposure::sends_users_to;
 use crate::state::ClusterState;
-use crate::status::failure::cause_of_failure;
+use crate::status::failure::{cause_of_failure, cause_of_server_failure};
 use crate::status::service::{FailoverStatus, failover_status};
+use crate::status::users::excesses;
 
 pub(super) const KINDS: &[FindingKind] = &[
     FindingKind::OVERLOAD,
@@ -41,11 +44,11 @@ impl FindingKind {
 fn overload(survey: &Survey<'_>) -> Option<Finding> {
     let why = survey.state.placer(survey.service).overload()?;
     let finding = Finding::about(Topic::Overload(survey.name.clone()), why.to_string());
-    Some(finding.with_command(survey.command("switch list")))
+    Some(finding.with_command(survey.advice(Advice::SwitchList)))
 }
 
 impl FindingKind {
-    /// A rule keeps traffic on a dead region or server.
+    /// A rule keeps traffic on a region or a server that is dead, or that fails more often than `fall` allows.
     pub const BLOCKED: Self = Self(&Kind {
         in_service: Some(blocked),
         notice: Some(
@@ -72,7 +75,8 @@ fn blocked(survey: &Survey<'_>) -> Option<Finding> {
     } = *survey;
     let rule = survey.status.failover.blocked_by()?;
     let finding = |text: &str| {
-        Finding::about(Topic::Blocked(name.clone()), text).with_command(survey.command("explain"))
+        Finding::about(Topic::Blocked(name.clone()), text)
+            .with_command(survey.advice(Advice::Explain))
     };
 
     let mut regions = service.config().regions.iter().map(|region| &region.name);
@@ -84,7 +88,7 @@ fn blocked(survey: &Survey<'_>) -> Option<Finding> {
         return Some(
             finding
                 .because(cause)
-                .with_command(survey.command("verdict get")),
+                .with_command(survey.advice(Advice::Verdict)),
         );
     }
     let finding = match service.dead_active_region() {
@@ -101,14 +105,22 @@ fn blocked(survey: &Survey<'_>) -> Option<Finding> {
             );
         }
         Some(_) => finding(&format!("the rule {rule} blocks the failover")),
+        None if service.dead_server_with_traffic().is_none() => {
+            finding(&format!("the rule {rule} keeps users where requests fail"))
+                .with_condition(Condition::Degraded)
+        }
+        None if rule == Rule::Addresses && service.pending().is_some() => {
+            finding("a dead server stays in DNS while a switch runs its steps")
+                .with_condition(Condition::DeadServer)
+        }
         None => finding(&format!("the rule {rule} keeps a dead server in DNS"))
             .with_condition(Condition::DeadServer),
     };
     Some(match rule {
         Rule::Frozen if service.frozen().is_some() => {
-            finding.with_command(survey.command("unfreeze"))
+            finding.with_command(survey.advice(Advice::Unfreeze))
         }
-        Rule::Frozen => finding.with_command("unfreeze"),
+        Rule::Frozen => finding.with_command(Advice::UnfreezeCluster),
         _ => finding,
     })
 }
@@ -130,7 +142,8 @@ impl ClusterState {
 /// A failover that is due ends the notice when it is decided.
 fn is_unblocked(OpenNotice { state, service, .. }: &OpenNotice<'_>) -> bool {
     failover_status(state, service) == FailoverStatus::NotNeeded
-        && (service.config().observe_only || !may_serve_dead(service))
+        && (service.config().observe_only
+            || !may_serve_dead(service) && !may_serve_degraded(state, service))
 }
 
 /// Whether the records may have a dead address. After a restore, they may have any until they are read.
@@ -141,6 +154,17 @@ fn may_serve_dead(service: &ServiceState) -> bool {
     service.config().regions.iter().any(|region| {
         let mut servers = service.address_verdicts(&region.name);
         !service.is_live(&region.name) || servers.any(|(_, it)| it.down_since().is_some())
+    })
+}
+
+/// After an election, too few sites have reported to tell.
+fn may_serve_degraded(state: &ClusterState, service: &ServiceState) -> bool {
+    let mut all = service
+        .active_regions()
+        .flat_map(|region| excesses(state, service, region));
+    all.any(|(target, excess)| {
+        let is_known = excess.up > 0 && (excess.up + excess.down) * 2 > excess.sites;
+        service.serves(&target) && !is_known
     })
 }
 
@@ -181,13 +205,11 @@ fn region_down(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
     let tally = state.health(service).tally(region);
     if tally.verdict() == Verdict::Down {
         text += &format!(" ({} of {} sites report it down)", tally.down, tally.sites);
+    } else {
+        text += " (by its last verdict: too few sites agree now)";
     }
 
-    // A record that still answers it is a matter of moments, unless it is stuck.
-    let is_stuck = survey.status.stalled.is_some() || survey.status.drift.is_some();
-    let condition = if service.has_traffic(region)
-        || is_stuck && sends_users_to(service, region, state.log_time())
-    {
+    let condition = if survey.harm_in(region).is_down {
         Condition::Down
     } else if survey.left().any(|it| it == region) {
         Condition::FailedOver
@@ -227,31 +249,68 @@ fn word_region_up(
 }
 
 impl FindingKind {
-    /// A dead server of a live region has traffic.
+    /// DNS answers a dead server of a live region.
     pub const DEAD_SERVER: Self = Self(&Kind {
         in_region: Some(|survey, region| survey.weigh(region, dead_servers(survey, &region.name))),
+        notice: Some(
+            NoticeRules::new(
+                BLOCKED_TOPIC,
+                10,
+                End::OfRegion {
+                    is_over: have_dead_servers_left,
+                    words: |_, region| format!("DNS answers no dead server of {region} any more"),
+                },
+            )
+            .alarm(),
+        ),
         ..Kind::new("dead-server", Condition::DeadServer)
     });
 }
 
 pub(super) fn dead_servers(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
-    let service = survey.service;
-    if !service.has_traffic(region) || !service.is_live(region) {
+    let Survey {
+        state,
+        service,
+        status,
+        ..
+    } = *survey;
+    let harm = survey.harm_in(region);
+    if harm.is_down || !harm.has_dead_part() {
         return None;
     }
-    let dead = service.address_verdicts(region).filter(|(address, it)| {
-        it.down_since().is_some() && !service.dropped_in(region).contains(address)
-    });
-    let dead: Vec<_> = dead.map(|(address, _)| address).collect();
-    let verb = match dead.len() {
-        0 => return None,
-        1 => "is",
-        _ => "are",
+    let dead = &harm.dead_servers;
+    let is_placed = |address: &IpAddr| service.serves(&TargetName::server(region, *address));
+    let place = if dead.iter().any(is_placed) {
+        "still in the records"
+    } else {
+        "still answered by DNS"
     };
-    let text = format!(
-        "{} {verb} down, and still in the records",
-        join(dead, " and ")
-    );
+    let text = match dead.len() {
+        0 => format!("an earlier value of {region} is down, and {place}"),
+        1 => format!("{} is down, and {place}", dead[0]),
+        _ => format!("{} are down, and {place}", join(dead, " and ")),
+    };
+
+    // Its own notice is for the cases that have no other alarm, and no switch that is about to end them.
+    let is_alone = status.failover.blocked_by().is_none()
+        && status.stalled.is_none()
+        && status.drift.is_none()
+        && service.open().is_none()
+        && !service.is_only_observed();
+    let cause = cause_of_server_failure(state, service, region, &dead.iter().copied().collect());
     let finding = survey.finding(FindingKind::DEAD_SERVER, region.as_str(), text);
-    Some(finding.because(cause_of_failure(survey.state, service, region)))
+    Some(finding.because(cause).with_notice_if(is_alone))
+}
+
+/// An election hides the failures of a server that has never passed.
+fn have_dead_servers_left(
+    OpenNotice { state, service, .. }: &OpenNotice<'_>,
+    name: &RegionName,
+) -> bool {
+    let Some(region) = service.config().region(name) else {
+        return true;
+    };
+    let mut unproven = state.health(service).unproven_servers(region).into_iter();
+    let may_be_dead = unproven.any(|address| service.serves(&TargetName::server(name, address)));
+    service.config().observe_only || !state.harm_in(service, region).has_dead_part() && !may_be_dead
 }

@@ -1,7 +1,10 @@
 //! What the probes find, short of an outage.
 
-use quorate_rules::{Region, RegionName, ServiceState, Topic, Verdict, WarningKind, join};
+use quorate_rules::{
+    Region, RegionName, ServiceState, TargetName, Topic, Verdict, WarningKind, join,
+};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::end::has_ended;
 use crate::findings::finding::Finding;
@@ -32,7 +35,7 @@ impl FindingKind {
 fn no_verdict(survey: &Survey<'_>) -> Option<Finding> {
     let Some(placement) = survey.service.placement() else {
         let finding = survey.finding(FindingKind::NO_VERDICT, "", "no region is active yet");
-        return Some(finding.with_command(survey.command("explain")));
+        return Some(finding.with_command(survey.advice(Advice::Explain)));
     };
     let region = placement.regions().find(|it| {
         survey.service.verdict(it) == Verdict::Undecided && survey.service.is_live(it)
@@ -42,7 +45,7 @@ fn no_verdict(survey: &Survey<'_>) -> Option<Finding> {
         "",
         format!("too few sites agree on {region}"),
     );
-    Some(finding.with_command(survey.command("verdict get")))
+    Some(finding.with_command(survey.advice(Advice::Verdict)))
 }
 
 impl FindingKind {
@@ -53,11 +56,15 @@ impl FindingKind {
 }
 
 fn servers_out(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
-    let out = survey.service.dropped_in(region);
+    let mut out = survey.service.dropped_in(region).clone();
+    out.retain(|address| {
+        let server = TargetName::server(region, *address);
+        !survey.state.is_answered(survey.service, &server)
+    });
     out.first()?;
-    let text = format!("{region} serves without {}", join(out, ", "));
+    let text = format!("{region} serves without {}", join(&out, ", "));
     let finding = survey.finding(FindingKind::SERVERS_OUT, region.as_str(), text);
-    let failed = out - survey.service.drained_servers();
+    let failed = &out - survey.service.drained_servers();
     let cause = cause_of_server_failure(survey.state, survey.service, region, &failed);
     Some(finding.because(cause).planned_if(failed.is_empty()))
 }
@@ -85,11 +92,12 @@ fn degraded(survey: &Survey<'_>, region: &Region) -> Option<Finding> {
     };
     let is_known = why.address.is_some() && dead_servers(survey, &region.name).is_some();
     let finding = Finding::about(topic, format!("region {} is degraded", region.name));
-    Some(
-        finding
-            .because(why.to_string())
-            .explained(is_known.then_some(FindingKind::DEAD_SERVER)),
-    )
+    let finding = finding.because(why.to_string());
+    Some(if survey.harm_in(&region.name).is_degraded && !is_known {
+        finding.with_condition(Condition::Degraded)
+    } else {
+        finding.explained(is_known.then_some(FindingKind::DEAD_SERVER))
+    })
 }
 
 impl FindingKind {

@@ -2,6 +2,7 @@
 
 use quorate_rules::Topic;
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::end::ONLY_OBSERVED;
 use crate::findings::finding::Finding;
@@ -43,7 +44,7 @@ fn frozen(survey: &Survey<'_>) -> Option<Finding> {
     Some(
         finding
             .because(freeze.reason.to_string())
-            .with_command(survey.command("unfreeze"))
+            .with_command(survey.advice(Advice::Unfreeze))
             .planned_if(true),
     )
 }
@@ -54,7 +55,7 @@ fn frozen_cluster(state: &ClusterState) -> Option<Finding> {
     Some(
         Finding::about(Topic::Frozen(None), text)
             .because(freeze.reason.to_string())
-            .with_command("unfreeze")
+            .with_command(Advice::UnfreezeCluster)
             .planned_if(true),
     )
 }
@@ -102,7 +103,7 @@ fn not_protected(survey: &Survey<'_>) -> Option<Finding> {
                 .iter()
                 .filter_map(|defect| defect.pointer(survey.name)),
         )
-        .with_command(survey.command("explain"))
+        .with_command(survey.advice(Advice::Explain))
         .explained(explanations.and_then(|all| all.first().copied()))
         .planned_if(
             has_hidden && hidden().all(|it| survey.state.follows_from_drain(survey.service, it)),
@@ -200,7 +201,7 @@ fn at_risk(survey: &Survey<'_>) -> Option<Finding> {
             .restating_if(true)
             .because(readiness.at_risk())
             .pointing(gap.pointer(survey.name))
-            .with_command(survey.command("explain"))
+            .with_command(survey.advice(Advice::Explain))
             .explained(explanation)
             .planned_if(
                 survey

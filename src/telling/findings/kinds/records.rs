@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_rules::{StepHold, Topic, human_duration};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::end::ONLY_OBSERVED;
 use crate::findings::finding::Finding;
@@ -46,13 +47,15 @@ fn stuck(survey: &Survey<'_>) -> Option<Finding> {
     let lacks_commit = matches!(hold, Some(StepHold::NoCommit { .. }));
     Some(if hold.is_some() {
         finding
-            .pointing(lacks_commit.then(|| Pointer::after(';', survey.command("watchdog list"))))
+            .pointing(
+                lacks_commit.then(|| Pointer::after(';', &survey.advice(Advice::WatchdogList))),
+            )
             .with_condition(Condition::Held)
-            .with_command(survey.command("switch show"))
+            .with_command(survey.advice(Advice::SwitchShow))
     } else if survey.service.error().is_some() {
-        finding.with_command(survey.command("provider check --service"))
+        finding.with_command(survey.advice(Advice::CheckRecords))
     } else {
-        finding.with_command(survey.command("switch show"))
+        finding.with_command(survey.advice(Advice::SwitchShow))
     })
 }
 
@@ -101,7 +104,7 @@ fn drift(survey: &Survey<'_>) -> Option<Finding> {
     Some(
         finding
             .because(change)
-            .with_command(survey.command("explain")),
+            .with_command(survey.advice(Advice::Explain)),
     )
 }
 
@@ -139,6 +142,6 @@ fn high_ttl(survey: &Survey<'_>) -> Option<Finding> {
         survey
             .finding(FindingKind::HIGH_TTL, "", text)
             .because(ttl.to_string())
-            .with_command(survey.command("provider check --service")),
+            .with_command(survey.advice(Advice::CheckRecords)),
     )
 }

@@ -2,6 +2,7 @@
 
 use quorate_rules::{Rollout, RolloutStatus, ServiceState, Topic};
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
 use crate::findings::kind::{
@@ -30,7 +31,7 @@ impl FindingKind {
 fn late_rollout(survey: &Survey<'_>) -> Option<Finding> {
     let why = survey.state.late_step(survey.service)?;
     let finding = Finding::about(Topic::Rollout(survey.name.clone()), why);
-    Some(finding.with_command(survey.command("rollout status")))
+    Some(finding.with_command(survey.advice(Advice::RolloutStatus)))
 }
 
 impl ClusterState {

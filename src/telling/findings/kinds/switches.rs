@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use quorate_rules::{
-    Cause, FLAPPING, LogTime, Phase, ServiceName, ServiceState, StepStatus, Switch, SwitchStatus,
-    Topic, human_duration, join,
+    Cause, FLAPPING, LogTime, Phase, RegionName, ServiceName, ServiceState, StepStatus, Switch,
+    SwitchStatus, TargetName, Topic, human_duration, join,
 };
 
+use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
 use crate::findings::end::has_ended;
 use crate::findings::finding::Finding;
@@ -55,6 +56,11 @@ fn switch(survey: &Survey<'_>) -> Option<Finding> {
         )
     } else if switch.answered().is_some() {
         format!("DNS answers {}, and steps are left", switch.placement())
+    } else if let Some(earlier) = survey.state.earlier_placement(survey.service) {
+        format!(
+            "not every nameserver answers {} yet, so users may still get {earlier}",
+            switch.placement()
+        )
     } else {
         format!("not every nameserver answers {} yet", switch.placement())
     };
@@ -68,7 +74,7 @@ fn switch(survey: &Survey<'_>) -> Option<Finding> {
         survey
             .finding(FindingKind::SWITCH, "", text)
             .because(next.map(|it| it.describe()))
-            .with_command(survey.command("switch show"))
+            .with_command(survey.advice(Advice::SwitchShow))
             .planned_if(switch.cause.is_planned())
             .with_notice_if(false),
     )
@@ -91,10 +97,13 @@ impl ClusterState {
                         .chain(service.pending())
                         .any(|it| it.epoch == last)
         };
+        // Nobody knows where traffic was before a person named the first region.
+        let is_first_choice =
+            |switch: &Switch| switch.from.is_none() && matches!(switch.cause, Cause::Manual { .. });
         service
             .switches()
             .filter(is_new)
-            .filter(|switch| switch.moves_traffic())
+            .filter(move |switch| switch.moves_traffic() || is_first_choice(switch))
     }
 
     pub(crate) fn word_switch(&self, service: &ServiceState, switch: &Switch) -> String {
@@ -235,7 +244,7 @@ fn flapping(survey: &Survey<'_>) -> Option<Finding> {
     (!text.is_empty()).then(|| {
         survey
             .finding(FindingKind::FLAPPING, "", text)
-            .with_command(survey.command("switch list"))
+            .with_command(survey.advice(Advice::SwitchList))
     })
 }
 
@@ -250,20 +259,32 @@ fn moved(survey: &Survey<'_>) -> Option<Finding> {
     let placement = survey.service.placement()?;
     if placement.share.is_some() {
         let finding = survey.finding(FindingKind::MOVED, "", format!("in a rollout: {placement}"));
-        return Some(finding.with_command(survey.command("rollout status")));
+        return Some(finding.with_command(survey.advice(Advice::RolloutStatus)));
     }
-    let left = survey.left().next()?;
-    let finding = survey
-        .finding(
-            FindingKind::MOVED,
-            "",
-            format!("traffic has moved from {left} to {placement}"),
+    let Survey { state, service, .. } = *survey;
+    let is_answered =
+        |region: &&RegionName| state.is_answered(service, &TargetName::region(region));
+    let left = survey.left().find(|region| !is_answered(region))?;
+    let cached = state.time_in_caches(survey.name, &TargetName::region(left));
+    let cached = cached.map(|time| {
+        format!(
+            "resolvers may send users there for another {}",
+            human_duration(time)
         )
-        .explained(switch(survey).map(|it| it.kind));
-    let may_return =
-        survey.service.away_since().is_some() && !survey.service.counts_as_drained(left);
-    Some(if may_return {
-        finding.with_command(survey.command("switch home"))
+    });
+    // On the way to a third region, users still get the second.
+    let mut others = service.others().filter(|region| !placement.has(region));
+    let text = if others.any(|region| is_answered(&region)) {
+        format!("traffic has left {left}")
+    } else {
+        format!("traffic has moved from {left} to {placement}")
+    };
+    let finding = survey
+        .finding(FindingKind::MOVED, "", text)
+        .because(cached)
+        .explained(switch(survey).map(|open| open.kind));
+    Some(if state.should_go_home(service) {
+        finding.with_command(Advice::Home(vec![survey.name.clone()]))
     } else {
         finding
     })

@@ -249,3 +249,26 @@ fn a_failover_after_the_removal_of_a_site_is_part_of_its_incident() {
     assert_eq!(second_of(world.impact(1).first_failure), 50);
     assert_eq!(world.impact(1).moves.len(), 1);
 }
+
+#[test]
+fn a_dead_address_that_a_new_file_replaces_counts_until_its_ttl_is_over() {
+    let mut world = world();
+    world.kill("west", 0..1);
+    world.kill("east", 0..1);
+    world.run(20);
+
+    let mut service = world.state.services()[&name(0)].config().clone();
+    let new = [RecordValue::A([192, 0, 2, 99].into())].into();
+    service.regions[0].values.insert(RecordType::A, new);
+    world.apply(Action::ApplyService {
+        confirmed: world.state.effect(&service).digest(),
+        service: Box::new(service),
+        source: String::new(),
+        by: "bob".into(),
+    });
+    world.revive("west", 0..1);
+    world.run(600);
+
+    // The nameservers answer the new address in second 52.
+    assert_eq!(world.affected(1).max(world.affected(2)), 52 + 60 - 32);
+}

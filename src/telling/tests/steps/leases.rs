@@ -49,7 +49,7 @@ fn a_writer_that_was_spared_the_wait_is_waited_for_itself() {
 fn without_a_watchdog_the_service_is_not_protected_and_the_wait_fails() {
     let mut cluster = ready(database());
     let missing = Defect::Steps(StepDefect::Watchdog(WriterObstacle::NoWatchdog {
-        command: "lease run app eu --watchdog".into(),
+        command: "lease run app eu --watchdog -- PROGRAM".into(),
         region: region("eu"),
     }));
     assert!(!cluster.app_status().readiness.defects.contains(&missing));

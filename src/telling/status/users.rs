@@ -1,0 +1,103 @@
+//! What users get: the targets that nameservers answer, joined with their health.
+//!
+//! It knows no causes. A freeze, a provider that is away and a slow nameserver all end here, and the harm of every finding about a
+//! region or a server comes from here. With it come the headline, the severity and exit code 10.
+
+use std::net::IpAddr;
+
+use quorate_rules::{
+    Placement, Region, RegionName, Sabotage, ServiceState, State, Tally, TargetName, Verdict,
+};
+
+use crate::incident::exposure::sends_users_to;
+use crate::state::ClusterState;
+
+/// What fails for the users of one region.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub(crate) struct Harm {
+    /// The region is down.
+    pub is_down: bool,
+    pub dead_servers: Vec<IpAddr>,
+    /// They get a dead value that the service file no longer has.
+    pub has_former_value: bool,
+    /// The region or one of its servers fails more often than `fall` allows.
+    pub is_degraded: bool,
+}
+
+impl Harm {
+    pub fn has_dead_part(&self) -> bool {
+        !self.dead_servers.is_empty() || self.has_former_value
+    }
+}
+
+impl ClusterState {
+    pub(crate) fn harm_in(&self, service: &ServiceState, region: &Region) -> Harm {
+        let name = &region.name;
+        if service.placement().is_none() || !self.is_answered(service, &TargetName::region(name)) {
+            return Harm::default();
+        }
+        let dead = self.placer(service).dead_servers(region).into_iter();
+        let dead_servers: Vec<_> = dead
+            .filter(|address| self.is_answered(service, &TargetName::server(name, *address)))
+            .collect();
+
+        // While traffic leaves a region that is only short of servers, DNS may have just the live ones.
+        let has_only_live_servers =
+            !service.has_traffic(name) && service.is_partly_up(name) && dead_servers.is_empty();
+        let caches = self.incidents.caches.get(&service.config().name);
+        Harm {
+            is_down: !service.is_live(name) && !has_only_live_servers,
+            dead_servers,
+            has_former_value: caches.is_some_and(|caches| caches.dead_values.is_answered_in(name)),
+            is_degraded: excesses(self, service, name).any(|(target, excess)| {
+                excess.verdict() == Verdict::Down && self.is_answered(service, &target)
+            }),
+        }
+    }
+
+    /// Whether a nameserver may answer the target now. What resolvers have cached does not count: nobody can change that.
+    pub(crate) fn is_answered(&self, service: &ServiceState, target: &TargetName) -> bool {
+        if Sabotage::DecidedIsDone.active() {
+            return service.serves(target);
+        }
+        match self.incidents.caches.get(&service.config().name) {
+            Some(caches) if caches.is_answered(target) => true,
+            // Cluster version 0 follows only regions.
+            _ => {
+                sends_users_to(service, &target.region, self.log_time())
+                    && (target.server.is_none() || service.serves(target))
+            }
+        }
+    }
+
+    /// The last placement that all nameservers have answered, while some may still answer it in place of the decision in effect.
+    pub fn earlier_placement(&self, service: &ServiceState) -> Option<Placement> {
+        let mut left = service.targets().filter(|target| !service.serves(target));
+        if service.open().is_none() || !left.any(|target| self.is_answered(service, &target)) {
+            return None;
+        }
+        let answered = service
+            .switches()
+            .find(|switch| switch.answered().is_some())?;
+        Some(answered.placement()).filter(|earlier| Some(earlier) != service.placement())
+    }
+}
+
+/// How many sites see a region, and each of its servers, exceed the policy's tolerance. Empty without one.
+pub(crate) fn excesses<'a>(
+    rules: &'a State,
+    service: &'a ServiceState,
+    region: &'a RegionName,
+) -> impl Iterator<Item = (TargetName, Tally)> + 'a {
+    let has_tolerance = service.config().policy.tolerance().is_some();
+    let targets = has_tolerance
+        .then(|| service.targets())
+        .into_iter()
+        .flatten();
+    targets
+        .filter(move |target| target.region == *region)
+        .filter_map(move |target| {
+            let excess = rules.health(service).excess_of(&target)?;
+            Some((target, excess))
+        })
+}
