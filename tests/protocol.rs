@@ -2,6 +2,8 @@
 //!
 //! They have a binary of their own, because the simulation replaces the process's clock.
 
+#[path = "common/advice.rs"]
+mod advice;
 mod controls;
 mod model;
 mod simulation;

@@ -88,6 +88,9 @@ fn random_worlds_have_only_known_faults() {
         });
     println!("worlds from seed {first} on");
     let report = explore::explore(seeds);
+    if end.is_some() {
+        println!("{}", report.checks());
+    }
     if is_full {
         assert_eq!(
             report.pairs.missing(),

@@ -23,6 +23,7 @@ use super::world::{SharedWorld, World};
 
 const PORT: u16 = 7700;
 pub const HTTP_PORT: u16 = 7701;
+const PUBLIC_PORT: u16 = 7702;
 pub const PAGE_PASSWORD: &str = "simulated";
 
 /// All nodes would share the counters of this process, so they get none. Their gauges are their own.
@@ -153,7 +154,8 @@ fn config(id: u64, world: &World, certificates: &Path) -> Config {
             },
             http: Some(([0, 0, 0, 0], HTTP_PORT).into()),
             has_https: false,
-            public_http: None,
+            public_http: (!world.cluster.has("public_port"))
+                .then(|| ([0, 0, 0, 0], PUBLIC_PORT).into()),
             has_probe_metrics: false,
         },
         tls: TlsSection {

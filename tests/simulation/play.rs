@@ -82,7 +82,7 @@ pub fn play(script: &Script, is_traced: bool) -> Outcome {
         run.trace.print_state(&run.clients.seen.borrow());
     }
     Outcome {
-        court: run.bench.court,
+        court: run.bench.court.adjourn(),
         simulated: now(),
         processor_time: super::clock::processor_time(),
         fingerprint: run.trace.fingerprint(),
@@ -112,7 +112,7 @@ impl Run {
     fn form(&mut self, script: &Script) -> Played {
         self.start(Job::FormCluster);
         self.finish_jobs()?;
-        for file in &script.services {
+        for file in script.services.iter().filter(|file| !file.has("later")) {
             self.order_and_wait(Command::Apply(file.app, Settings::default()), true)?;
         }
         self.pass(BEGIN.saturating_sub(now()))?;
@@ -202,7 +202,12 @@ impl Run {
             Event::Command(command) if line.at.is_some() => self.order(command),
             Event::Command(command) => self.order_and_wait(command, true)?,
             Event::Refused(command) => self.order_and_wait(command, false)?,
-            Event::Deed(deed) => self.act(&deed),
+            Event::Deed(deed) => {
+                self.act(&deed);
+                if line.at.is_none() && matches!(deed, Deed::FollowAdvice(_)) {
+                    self.finish_jobs()?;
+                }
+            }
             Event::Wait(time) => self.pass(time.0)?,
             Event::Within(time, claim) => self.check(&claim, time.0, false)?,
             Event::During(time, claim) => self.check(&claim, time.0, true)?,
@@ -337,6 +342,7 @@ impl Run {
                         .get_or_insert(now());
                 }
             }
+            Deed::FollowAdvice(app) => self.start(Job::Advice(app)),
             Deed::Upgrade(seat) => {
                 let node = self.world.lock().node_at(seat);
                 if let Some(node) = node {

@@ -26,6 +26,7 @@ pub struct Report {
 pub fn subjects() -> impl Iterator<Item = String> {
     (1..=28).map(|number| number.to_string()).chain(
         [
+            "advice",
             "agreement",
             "incidents",
             "names",
@@ -58,6 +59,8 @@ impl Report {
         for (check, tally) in worlds.iter().flat_map(|world| &world.outcome.court.tallies) {
             let sum = tallies.entry(check.clone()).or_default();
             sum.judged += tally.judged;
+            sum.looks += tally.looks;
+            sum.excused_looks += tally.excused_looks;
             for (excuse, count) in &tally.excused {
                 *sum.excused.entry(excuse.clone()).or_default() += count;
             }
@@ -93,19 +96,58 @@ impl Report {
             .collect()
     }
 
+    /// How often each check was judged and excused, as a table.
+    pub fn checks(&self) -> String {
+        let mut lines = vec![
+            "| check | judged | excused | of a deadline's time | why |".to_owned(),
+            "|---|---|---|---|---|".to_owned(),
+        ];
+        for (check, tally) in &self.tallies {
+            let excused: u64 = tally.excused.values().sum();
+            let share = |count: u64| (count * 100).div_ceil((excused + tally.judged).max(1));
+            let mut reasons = Vec::from_iter(&tally.excused);
+            reasons.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+            let why: Vec<_> = reasons
+                .into_iter()
+                .map(|(excuse, count)| format!("{} % {excuse}", share(*count)))
+                .collect();
+            let of_time = (tally.excused_looks * 100).checked_div(tally.looks);
+            lines.push(format!(
+                "| {check} | {} | {} % | {} | {} |",
+                tally.judged,
+                share(excused),
+                of_time
+                    .map(|share| format!("{share} %"))
+                    .unwrap_or_default(),
+                why.join("; ")
+            ));
+        }
+        let excuses = self.tallies.values().flat_map(|tally| tally.excused.keys());
+        lines.push(format!(
+            "\n{} checks had an occasion, and {} different excuses were used",
+            self.tallies.len(),
+            excuses.collect::<BTreeSet<_>>().len()
+        ));
+        lines.join("\n")
+    }
+
     pub fn summary(&self) -> String {
         let sum = |time: fn(&Outcome) -> u64| {
             Duration::from_millis(self.worlds.iter().map(|world| time(&world.outcome)).sum())
                 .as_secs_f64()
         };
+        let with_voters = |count| {
+            let worlds = self.worlds.iter();
+            worlds
+                .filter(|world| world.script.voters() == count)
+                .count()
+        };
         let hours = sum(|outcome| outcome.simulated) / 3_600.0;
         format!(
-            "{} worlds, {} with five voters; {hours:.1} simulated hours, {:.2} for a minute of processor time; {} of {} known faults; {} of {} pairs",
+            "{} worlds, {} with three voters and {} with five; {hours:.1} simulated hours, {:.2} for a minute of processor time; {} of {} known faults; {} of {} pairs",
             self.worlds.len(),
-            self.worlds
-                .iter()
-                .filter(|world| world.script.cluster.get("voters") == Some("5"))
-                .count(),
+            with_voters(3),
+            with_voters(5),
             hours * 60.0 / sum(|outcome| outcome.processor_time),
             KNOWN_FAULTS
                 .iter()
@@ -135,27 +177,7 @@ impl fmt::Display for Report {
             )?;
         }
 
-        writeln!(
-            f,
-            "\n| check | occasions | excused | why |\n|---|---|---|---|"
-        )?;
-        for (check, tally) in &self.tallies {
-            let excused: u64 = tally.excused.values().sum();
-            let share = |count: u64| (count * 100).div_ceil(excused + tally.judged);
-            let mut reasons = Vec::from_iter(&tally.excused);
-            reasons.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-            let why: Vec<_> = reasons
-                .into_iter()
-                .map(|(excuse, count)| format!("{} % {excuse}", share(*count)))
-                .collect();
-            writeln!(
-                f,
-                "| {check} | {} | {} % | {} |",
-                excused + tally.judged,
-                share(excused),
-                why.join("; ")
-            )?;
-        }
+        writeln!(f, "\n{}", self.checks())?;
 
         writeln!(f, "\n| known fault | worlds | first seeds |\n|---|---|---|")?;
         for fault in KNOWN_FAULTS {

@@ -1,5 +1,6 @@
 //! The people and programs that use the cluster. They have nothing but its gRPC API and its HTTP port.
 
+pub mod adviser;
 mod leases;
 mod observer;
 pub mod operator;
@@ -24,6 +25,7 @@ use self::operator::Order;
 use self::seen::Seen;
 use super::node;
 use super::random::Random;
+use super::script::App;
 use super::world::SharedWorld;
 
 type Reply<T> = Result<T, Status>;
@@ -31,6 +33,7 @@ type Reply<T> = Result<T, Status>;
 pub enum Job {
     FormCluster,
     Order(Order),
+    Advice(App),
     /// Exports the evidence, and reads the incidents.
     PostMortem,
 }
@@ -77,6 +80,7 @@ impl Clients {
                 match job {
                     Job::FormCluster => clients.form_cluster().await,
                     Job::Order(order) => clients.carry_out(order).await,
+                    Job::Advice(app) => clients.follow_advice(app).await,
                     // A script may end without a majority.
                     Job::PostMortem => drop(within(10_000, clients.read_post_mortem()).await),
                 }

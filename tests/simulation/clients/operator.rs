@@ -40,6 +40,12 @@ fn done<T>(reply: Reply<T>) -> Reply<Answer> {
     reply.map(|_| Answer::Done)
 }
 
+fn json(reply: Reply<tonic::Response<impl serde::Serialize>>) -> Reply<Answer> {
+    Ok(Answer::Json(
+        serde_json::to_string(reply?.get_ref()).unwrap(),
+    ))
+}
+
 fn service_of(scope: Scope) -> String {
     if scope == Scope::ALL {
         String::new()
@@ -141,7 +147,7 @@ impl Attempt<'_> {
             ),
             Command::Freeze(scope) => self.freeze(scope, None).await,
             Command::FreezeFor(scope, time) => self.freeze(scope, Some(time.0)).await,
-            Command::Unfreeze(scope) => done(
+            Command::Unfreeze(scope) => json(
                 admin
                     .unfreeze(pb::UnfreezeRequest {
                         service: service_of(scope),
@@ -150,7 +156,7 @@ impl Attempt<'_> {
             ),
             Command::Drain(region) => self.drain(region, None).await,
             Command::DrainFor(region, time) => self.drain(region, Some(time.0)).await,
-            Command::Undrain(region) => done(
+            Command::Undrain(region) => json(
                 admin
                     .undrain_region(pb::UndrainRegionRequest {
                         region: region.to_string(),
@@ -163,8 +169,7 @@ impl Attempt<'_> {
                     reason,
                     ..Default::default()
                 };
-                let answer = admin.drain_server(request).await?.into_inner();
-                Ok(Answer::Json(serde_json::to_string(&answer).unwrap()))
+                json(admin.drain_server(request).await)
             }
             Command::UndrainServer(app, server) => {
                 let address = self.clients.address_of(app, server);
@@ -240,8 +245,13 @@ impl Attempt<'_> {
                     })
                     .await?
                     .into_inner();
-                while messages.message().await?.is_some() {}
-                Ok(Answer::Done)
+                let mut stops = vec![];
+                while let Some(response) = messages.message().await? {
+                    if let Some(pb::drill_response::Message::Report(report)) = response.message {
+                        stops.extend(report.findings.into_iter().filter(|finding| finding.stops));
+                    }
+                }
+                Ok(Answer::Drilled(stops))
             }
             Command::Lead(_) => done(
                 admin
@@ -319,8 +329,7 @@ impl Attempt<'_> {
             reason: self.reason,
             for_ms,
         };
-        let answer = self.admin.freeze(request).await?.into_inner();
-        Ok(Answer::Json(serde_json::to_string(&answer).unwrap()))
+        json(self.admin.freeze(request).await)
     }
 
     async fn drain(mut self, region: Region, for_ms: Option<u64>) -> Reply<Answer> {

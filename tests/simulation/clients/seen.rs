@@ -89,6 +89,8 @@ pub enum Answer {
         plan: Vec<pb::DrainedService>,
         ttl: Option<u32>,
     },
+    /// What would stop a switch.
+    Drilled(Vec<pb::Finding>),
     Approved(u64),
     Skipped(u64, String),
 }
@@ -104,6 +106,7 @@ pub enum News {
     },
     Members(pb::ListMembersResponse),
     Lease(Lease),
+    Advice(super::adviser::Advice),
     /// The looks at one node, until its outputs agreed or the person gave up.
     Outputs(Vec<super::outputs::Outputs>),
     Export(Vec<u8>),
@@ -130,6 +133,7 @@ impl Call {
     pub fn describe_answer(&self) -> String {
         match &self.answer {
             None => "no answer".to_owned(),
+            Some((_, Ok(Answer::Json(json)))) => format!("accepted: {}", json.replace('"', "")),
             Some((_, Ok(answer))) => format!("accepted: {answer:?}"),
             Some((_, Err(status))) => match status.get_details_error_info() {
                 Some(details) => format!("{}: {}", details.reason, status.message()),
@@ -166,11 +170,13 @@ impl Call {
 }
 
 impl Seen {
+    /// Those that may have changed something.
     pub fn commands_since(&self, then: u64) -> impl Iterator<Item = &Command> {
         self.calls
             .iter()
             .filter(move |call| call.may_act_since(then))
             .map(|call| &call.command)
+            .filter(|command| !matches!(command, Command::Drill(_)))
     }
 }
 

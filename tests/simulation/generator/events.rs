@@ -100,12 +100,33 @@ pub const TEMPLATES: &[(u64, &str)] = &[
     (3, "raise-fence APP PROVIDER"),
     (2, "repeat-write APP"),
     (2, "rejoin APP"),
+    (1, "follow-advice APP"),
 ];
 
 /// What a setting is there for. A service that has the key gets these more often.
 pub const RELATED: &[(&str, &str)] = &[
     ("servers", "down APP SERVERS; down APP SERVERS"),
+    ("servers", "drain-server APP us2; down APP us1"),
+    ("servers", "set-record APP PROVIDER eu1; down APP eu1"),
     ("min_up", "down APP SERVERS for LONG"),
+    (
+        "min_up",
+        "provider-down PROVIDER for LONG; down APP eu2 for LONG",
+    ),
+    (
+        "min_up",
+        "gone APP eu1 for 6; wait 0; gone APP eu2 for 6; wait 0; gone APP eu3 for 6; wait 0; gone APP eu1 for 6",
+    ),
+    ("mode", "down APP eu2"),
+    ("fall", "freeze APP; grey APP eu for 60"),
+    (
+        "steps",
+        "action-hangs APP scale for 14; switch APP us; action-fails APP lag; down APP eu2",
+    ),
+    (
+        "steps",
+        "backup; provider-down a for 30; switch APP us; approve APP; wait 0; provider-down b for 60; restore; unfreeze all; follow-advice APP",
+    ),
     (
         "min_up",
         "drain-server APP SERVERS; gone APP SERVERS for LONG",
@@ -126,6 +147,13 @@ pub const RELATED: &[(&str, &str)] = &[
     ("steps", "switch APP REGION; approve APP; rejoin APP"),
     ("unwatched", "install-watchdog APP"),
     ("database_probe", "database-dead APP REGION for LONG"),
+];
+
+/// How a service with `later` begins.
+pub const BEGINNINGS: &[&str] = &[
+    "drain-server APP eu2; apply APP -",
+    "down APP us2|eu2; apply APP -",
+    "down APP SERVERS for LONG; apply APP -",
 ];
 
 /// A service with a database gets a share of these.
@@ -160,6 +188,7 @@ pub const STORIES: &[&str] = &[
     "shut-out all SAME 1 for LONG; power-off|isolate 1 for LONG; shut-out all SAME 2 for SHORT",
     "drain-server APP eu2; gone APP eu2 for LONG; down APP SERVERS for LONG; undrain-server APP eu2",
     "down all eu for SHORT; wait 0; wait 0; home all",
+    "rollout APP us 100 3; wait 0; wait 0; follow-advice APP",
     "freeze SCOPE; primary-down APP for LONG; power-off leader for SHORT",
     "replication-stalls for LONG; primary-down APP for LONG; power-off leader for SHORT",
     "freeze SCOPE; gone all eu for 90; table-down eu for 90; blackout for SHORT; unfreeze all",

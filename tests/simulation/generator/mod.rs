@@ -7,7 +7,7 @@
 mod events;
 pub mod services;
 
-use self::events::{LASTING, OF_DATABASES, RELATED, STORIES, TEMPLATES};
+use self::events::{BEGINNINGS, LASTING, OF_DATABASES, RELATED, STORIES, TEMPLATES};
 use super::random::Random;
 use super::script::settings::{CLUSTER_KEYS, EDIT_KEYS, POLICY_KEYS, SERVICE_KEYS, find};
 use super::script::{App, Event, Line, Script, Seat, Seconds, Servers, ServiceFile, Settings};
@@ -31,7 +31,7 @@ pub fn generate(seed: u64) -> Script {
     // Most rules need no second node, and a world with one takes a fifth of the time.
     let voters = match seed % 5 {
         0 => 5,
-        1 | 3 => 1,
+        1 => 1,
         _ => *random.pick(&[2, 3, 3, 3, 3, 3, 3, 4]),
     };
     let mut cluster = Settings::default();
@@ -45,9 +45,10 @@ pub fn generate(seed: u64) -> Script {
         }
     }
     cluster.0.insert("voters".to_owned(), voters.to_string());
-    let services = (0..=random.below(App::NAMES.len()))
+    let mut services: Vec<_> = (0..=random.below(App::NAMES.len()))
         .map(|app| services::choose(&mut random, App(app), cluster.has("release")))
         .collect();
+    services::share_addresses(&mut services);
 
     let mut generator = Generator {
         random,
@@ -85,6 +86,7 @@ impl Generator {
             }
         }
         for file in &files {
+            self.add(death - 5_000, &format!("drill {}", file.app));
             self.add(death, &format!("primary-down {}", file.app));
         }
         if self.voters > 2 && self.random.one_in(2) {
@@ -93,6 +95,11 @@ impl Generator {
 
         let repair = death + *self.random.pick(&[30_000, 30_000, 60_000]);
         self.add(repair, "heal");
+        for file in &files {
+            for at in [repair - 4_000, repair + 12_000] {
+                self.add(at, &format!("follow-advice {}", file.app));
+            }
+        }
         self.add(repair + REPAIRED, "wait 0");
     }
 
@@ -132,6 +139,11 @@ impl Generator {
             }
         }
         for file in self.script.services.clone() {
+            if file.has("later") {
+                let template = *self.random.pick(BEGINNINGS);
+                let at = self.random.between(0, 100) * 100;
+                self.add_parts(at, template, &file, u64::MAX);
+            }
             if file.has_database() {
                 let odds = *self.random.pick(&[2, 5, 10]);
                 for template in OF_DATABASES {

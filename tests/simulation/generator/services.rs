@@ -48,6 +48,18 @@ pub fn choose(random: &mut Random, app: App, has_last_release: bool) -> ServiceF
     ServiceFile::new(app, settings)
 }
 
+/// Only an address that some service has can be drained, and services with AAAA records have the same ones.
+pub fn share_addresses(files: &mut [ServiceFile]) {
+    if files.iter().skip(1).any(|file| file.has("later")) {
+        for file in files {
+            let shared = file.with(&"type=AAAA servers=2".parse().unwrap());
+            if is_legal(&shared.settings) {
+                *file = shared;
+            }
+        }
+    }
+}
+
 fn extend(settings: &Settings, key: &Key, value: &str) -> Settings {
     let mut extended = key.needs.parse::<Settings>().unwrap().with(settings);
     extended.0.insert(key.name.to_owned(), value.to_owned());
@@ -61,7 +73,9 @@ pub fn is_legal(settings: &Settings) -> bool {
     let needs_database = ["fence", "lease_last", "unwatched", "database_probe"]
         .iter()
         .any(|key| file.has(key));
+    let begins_with_world = file.has_database() || file.has("jobs");
     !is_misplaced
+        && !(begins_with_world && file.has("later"))
         && (file.has_database() || !needs_database)
         && service_file::parse(&file.text()).is_ok()
 }

@@ -14,7 +14,8 @@ use crate::simulation::clients::seen::News;
 use crate::simulation::script::Fault;
 
 /// The conditions in which users suffer.
-const HARMFUL: [&str; 5] = [
+const HARMFUL: [&str; 6] = [
+    "degraded",
     "overload",
     "down",
     "wrong-answer",
@@ -296,9 +297,9 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
             "blocked" => case.poll.primary.is_some() && !findings.iter().any(is_harmful),
             _ => false,
         };
-        if is_over {
-            let limit = time_for_lost(case, notice).and(time_to_tell(case));
-            court.owe("agreement/end", (key, era), limit, || {
+        // `notices/ends` has those that lost nodes have left open.
+        if is_over && time_for_lost(case, notice).is_ok() {
+            court.owe("agreement/end", (key, era), time_to_tell(case), || {
                 format!("the notice of {key} is open, and there is no such finding")
             });
         }

@@ -59,11 +59,17 @@ impl Availability {
             open.any(|notice| notice.app == Some(case.app) && notice.topic == "no-writes");
         if !is_writing {
             let subject = (case.service.switches.len(), case.poll.epoch, case.poll.term);
-            court.owe("25/resumes", subject, time_to_resume(case, primary), || {
-                format!("{primary} is healthy and the primary, and takes no writes")
-            });
+            match time_to_resume(case, primary) {
+                Ok(limit) => court.owe("25/resumes", subject, Ok(limit), || {
+                    format!("{primary} is healthy and the primary, and takes no writes")
+                }),
+                // Whatever stops the writes, `26/alarm` then demands the alarm.
+                Err(_) if is_alarmed => court.note_kept("25/resumes", subject),
+                Err(_) => {}
+            }
         }
-        if !is_writing && !is_alarmed {
+        // Version 0 has no such alarm.
+        if !is_writing && !is_alarmed && case.has_version().is_ok() {
             court.owe(
                 "26/alarm",
                 (case.poll.term, writer.wrote_at),
@@ -71,7 +77,8 @@ impl Availability {
                 || format!("{primary} takes no writes, and no alarm is on"),
             );
         }
-        if is_writing && case.service.verdict.no_writes.is_some() {
+        // No user can write through a region that is dead.
+        if is_writing && case.service.verdict.no_writes.is_some() && !case.is_dead(primary) {
             let limit = time_to_resume(case, primary)
                 .and(unless(
                     case.poll.epoch != writer.lease.map_or(0, |lease| lease.epoch),
@@ -115,7 +122,6 @@ impl Availability {
     }
 
     fn time_to_alarm(&self, case: &Case<'_>, primary: Region) -> Result<u64, Excuse> {
-        case.has_version()?;
         unless(!self.is_watched, "no primary's watchdog has ever called")?;
         unless(
             !case.file.has("fence") && case.databases().is_open(&name_of(primary)),
@@ -204,7 +210,7 @@ fn time_to_resume(case: &Case<'_>, primary: Region) -> Result<u64, Excuse> {
     let time = case.time_to_log()?;
     unless(
         !case.had_sound_watchdog(primary, 0),
-        "its watchdog is in trouble",
+        "a watchdog is in trouble",
     )?;
     unless(case.is_fenced(), "steps have fenced the region")?;
     unless(

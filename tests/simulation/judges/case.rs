@@ -197,6 +197,21 @@ impl<'a> Case<'a> {
         })
     }
 
+    /// Whether such a change may have been in force since then. It ends when Quorate has written the record, and read it again.
+    pub fn had_edit(&self, then: u64) -> bool {
+        self.records().any(|(_, record)| {
+            let edits = record.edits().map(|edit| edit.at);
+            edits
+                .chain(record.fence_edited_at)
+                .max()
+                .is_some_and(|edited| {
+                    let rewritten = record.rewritten_after(edited);
+                    record.was_fence_raised
+                        || rewritten.is_none_or(|at| at + self.file.reconcile() > then)
+                })
+        })
+    }
+
     /// Whether each read since then says so.
     pub fn was_always(&self, then: u64, holds: impl Fn(&Poll) -> bool) -> bool {
         self.service.born_at < then && self.service.polls_since(then).iter().all(holds)
@@ -351,6 +366,11 @@ impl<'a> Case<'a> {
 
     /// How long it may need for a switch that the verdicts ask for. Windows are not considered.
     pub fn time_to_decide(&self) -> Result<u64, Excuse> {
+        Ok(self.time_to_choose()? + self.time_for_steps()?)
+    }
+
+    /// The same for a switch without steps.
+    pub fn time_to_choose(&self) -> Result<u64, Excuse> {
         unless(self.file.is_observed(), "Quorate only observes")?;
         let time = self.time_to_judge()?;
         unless(self.poll.is_frozen, "a freeze")?;
@@ -362,7 +382,7 @@ impl<'a> Case<'a> {
             self.was_commanded(self.seen.read_at),
             "a command is under way",
         )?;
-        Ok(time + self.time_for_steps()?)
+        Ok(time)
     }
 
     pub fn time_for_steps(&self) -> Result<u64, Excuse> {

@@ -27,18 +27,32 @@ pub struct Violation {
     pub known: Option<String>,
 }
 
-/// Counts the occasions of one check. For a check with a time limit, each look at an open duty is one.
+/// Counts the occasions of one check. For a deadline, an occasion is one thing that is wrong, from its beginning to its end.
+/// It is excused if no deadline was running at its end.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
     pub judged: u64,
     pub excused: BTreeMap<String, u64>,
+    /// Only a deadline has these: the looks at which something was wrong, and those among them with an excuse.
+    pub looks: u64,
+    pub excused_looks: u64,
+}
+
+impl Tally {
+    fn count(&mut self, excuse: Option<Excuse>) {
+        match excuse {
+            None => self.judged += 1,
+            Some(excuse) => *self.excused.entry(excuse.to_owned()).or_default() += 1,
+        }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct Duty {
-    since: u64,
-    /// The longest that it has had.
-    limit: u64,
+    check: &'static str,
+    /// Since when its time runs, and the longest limit that it has had since then.
+    clock: Option<(u64, u64)>,
+    excuse: Option<Excuse>,
     last_seen: u64,
 }
 
@@ -95,20 +109,24 @@ impl Court {
         holds: Result<bool, Excuse>,
         otherwise: impl FnOnce() -> String,
     ) {
-        let tally = self.tallies.entry(check.to_owned()).or_default();
-        match holds {
-            Ok(_) => tally.judged += 1,
-            Err(excuse) => *tally.excused.entry(excuse.to_owned()).or_default() += 1,
-        }
+        self.tally(check).count(holds.err());
         if holds == Ok(false) {
-            let what = self.app.map(|app| format!("{app}: ")).unwrap_or_default() + &otherwise();
-            self.violations.push(Violation {
-                check: check.to_owned(),
-                at: now(),
-                what,
-                known: None,
-            });
+            self.convict(check, &otherwise());
         }
+    }
+
+    fn tally(&mut self, check: &str) -> &mut Tally {
+        self.tallies.entry(check.to_owned()).or_default()
+    }
+
+    fn convict(&mut self, check: &str, what: &str) {
+        let service = self.app.map(|app| format!("{app}: ")).unwrap_or_default();
+        self.violations.push(Violation {
+            check: check.to_owned(),
+            at: now(),
+            what: service + what,
+            known: None,
+        });
     }
 
     /// Something is wrong that must end within the limit. A judge says so at each look for as long as it lasts.
@@ -121,28 +139,67 @@ impl Court {
         limit: Result<u64, Excuse>,
         what: impl FnOnce() -> String,
     ) {
+        let duty = self.duty(check, subject, limit.err());
+        let Ok(limit) = limit else {
+            duty.clock = None;
+            return;
+        };
+        let (since, longest) = duty.clock.get_or_insert((now(), limit));
+        *longest = limit.max(*longest);
+        let lasted = now() - *since;
+        if lasted > *longest {
+            // A duty is reported once.
+            *longest = u64::MAX;
+            self.convict(check, &format!("for {lasted} ms, {}", what()));
+        }
+    }
+
+    /// Something is wrong that may last, and Quorate does all that it owes for it.
+    pub fn note_kept(&mut self, check: &'static str, subject: impl Hash) {
+        self.duty(check, subject, None).clock = None;
+    }
+
+    fn duty(
+        &mut self,
+        check: &'static str,
+        subject: impl Hash,
+        excuse: Option<Excuse>,
+    ) -> &mut Duty {
+        let tally = self.tally(check);
+        tally.looks += 1;
+        tally.excused_looks += u64::from(excuse.is_some());
+
         let mut key = DefaultHasher::new();
         (check, self.app.map(|app| app.0), subject).hash(&mut key);
-        let now = now();
-        let mut lasted = 0;
-        let is_in_time = limit.map(|limit| {
-            let duty = self.duties.entry(key.finish()).or_insert(Duty {
-                since: now,
-                limit,
-                last_seen: now,
-            });
-            duty.last_seen = now;
-            duty.limit = duty.limit.max(limit);
-            lasted = now - duty.since;
-            // A duty is reported once.
-            lasted <= duty.limit || std::mem::replace(&mut duty.limit, u64::MAX) == u64::MAX
+        let duty = self.duties.entry(key.finish()).or_insert(Duty {
+            check,
+            clock: None,
+            excuse,
+            last_seen: 0,
         });
-        self.judge(check, is_in_time, || format!("for {lasted} ms, {}", what()));
+        duty.excuse = excuse;
+        duty.last_seen = now();
+        duty
     }
 
     pub(super) fn end_look(&mut self) {
-        let now = now();
-        self.duties.retain(|_, duty| duty.last_seen == now);
+        self.end_duties(|duty| duty.last_seen != now());
         self.app = None;
+    }
+
+    /// Counts what is still wrong at the end of a run.
+    pub fn adjourn(mut self) -> Self {
+        self.end_duties(|_| true);
+        self
+    }
+
+    fn end_duties(&mut self, is_over: impl Fn(&Duty) -> bool) {
+        let ended: Vec<_> = self
+            .duties
+            .extract_if(.., |_, duty| is_over(duty))
+            .collect();
+        for (_, duty) in ended {
+            self.tally(duty.check).count(duty.excuse);
+        }
     }
 }

@@ -120,7 +120,7 @@ fn judge_first_write(
         )?;
         unless(case.file.has("steps"), "the steps have released it")?;
         unless(
-            case.was_edited(0) || case.was_commanded(case.ago(2_000)),
+            case.had_edit(decision.at) || case.was_commanded(case.ago(2_000)),
             "people interfere",
         )?;
         let old = decision.before.servers;

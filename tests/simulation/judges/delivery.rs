@@ -26,10 +26,12 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
                         decided.describe(case.file)
                     )
                 };
-                court.owe(
+                case.owe_or_show(
+                    court,
                     "16/converges",
                     (route.name(), subject),
                     time_to_deliver(case, *route),
+                    &[],
                     what,
                 );
             }
@@ -80,9 +82,13 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
                     .and(is_whole)
                     .and(knows_part)
                     .and(is_readable)
+                    .and(unless(
+                        may_miss_promotion(case, *route),
+                        "a restore cannot tell where the writer is",
+                    ))
                     .and(time_to_deliver(case, *route))
                     .map(|time| time + case.time_to_read(*route));
-                court.owe("16/adopted", route.name(), limit, || {
+                case.owe_or_show(court, "16/adopted", route.name(), limit, &[], || {
                     format!(
                         "{} holds {} by Quorate, which does not adopt it",
                         route.name(),
@@ -97,7 +103,7 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
         case.service.verdict.phase(),
         Phase::Authorised | Phase::Written
     ) {
-        let limit = || {
+        let limit = || -> Result<u64, Excuse> {
             let times: Result<Vec<_>, _> = routes
                 .iter()
                 .map(|route| time_to_deliver(case, *route))
@@ -132,16 +138,40 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
             .map(|(_, record)| record.versions.len())
             .sum::<usize>()
             + case.service.switches.len();
-        court.owe("10/finished", (subject, changes), limit(), || {
-            "a switch is open, and nothing hinders it".to_owned()
-        });
+        match limit() {
+            Ok(limit) => court.owe("10/finished", (subject, changes), Ok(limit), || {
+                "a switch is open, and nothing hinders it".to_owned()
+            }),
+            Err(_) if case.has_finding(&["stuck", "drift"]) => {
+                court.note_kept("10/finished", (subject, changes))
+            }
+            Err(hold) => court.owe("10/finished", case.era(), time_to_give_up(case), || {
+                format!("a switch is open, and is not called stuck. The cause is: {hold}")
+            }),
+        }
     }
+}
+
+/// After a restore, an unread record or the backup may show that steps have led elsewhere.
+fn may_miss_promotion(case: &Case<'_>, route: Route<'_>) -> bool {
+    let mut routes = case.routes().into_iter();
+    let mut runs = case.world.actions.runs.iter();
+    case.world.restored_at.is_some()
+        && case.file.has("steps")
+        && (routes.any(|other| case.time_to_write(other, false).is_err())
+            || runs
+                .any(|run| run.app == case.app && !route.traffic.servers.meets(run.to.servers())))
+}
+
+/// Whatever hinders a switch, it may stay open without an alarm only for so long.
+fn time_to_give_up(case: &Case<'_>) -> Result<u64, Excuse> {
+    Ok(case.time_to_log()? + case.time_for_steps()? + case.file.max_publication())
 }
 
 fn time_to_deliver(case: &Case<'_>, route: Route<'_>) -> Result<u64, Excuse> {
     let time = case.time_to_log()? + case.time_to_write(route, false)?;
     case.has_same_file(case.seen.read_at)?;
-    unless(route.is_edited(), "somebody else wrote the record")?;
+    unless(route.is_edited(), "somebody else wrote a record")?;
     unless(
         case.world.restored_at.is_some() && case.poll.is_frozen,
         "the restore may not be confirmed",

@@ -64,7 +64,8 @@ impl Elections {
 
 /// Whether the others may lose the leader, or the leader may hand over because it cannot write.
 fn may_cost_the_lead(fault: &Fault) -> bool {
-    let is_lost = fault.disturbs_consensus() && !fault.slows_log();
+    // A packet that is lost twice silences a link for up to 1.5 s. Nobody can tell that from a dead leader.
+    let is_lost = fault.disturbs_consensus() && !fault.slows_log() || *fault == Fault::PacketLoss;
     let cannot_write = fault.broken_api().is_some()
         || matches!(
             fault,

@@ -24,7 +24,9 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
         };
         has_high_ttl = true;
         judge_repetitions(case, record, held, court);
-        if !is_reported {
+        if is_reported {
+            court.note_kept("ttl/found", (provider.0, era));
+        } else if is_own_write(case, held) {
             court.owe(
                 "ttl/found",
                 (provider.0, era),
@@ -34,12 +36,17 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
         }
     }
 
-    if is_reported && !has_high_ttl {
+    // A nameserver may still answer the TTL of an earlier write.
+    let mut answers = case
+        .records()
+        .flat_map(|(_, record)| [record.answer(0), record.answer(1)]);
+    let is_answered = answers.any(|answer| answer.is_some_and(Version::has_high_ttl));
+    if is_reported && !has_high_ttl && !is_answered {
         let routes = case.routes();
         let limit = routes.iter().try_fold(0, |longest, route| {
             Ok(time_to_look(case, *route)?.max(longest))
         });
-        court.owe("ttl/ends", era, limit, || {
+        court.owe("ttl/found", era, limit, || {
             "every TTL is as it was written, and the finding stays".to_owned()
         });
     }
@@ -58,13 +65,15 @@ fn time_to_look(case: &Case<'_>, route: Route<'_>) -> Result<u64, Excuse> {
     Ok(case.time_to_log()? + case.time_to_write(route, false)? + case.time_to_read(route))
 }
 
+/// The finding is about the write of the decision in effect, from version 1 on.
+fn is_own_write(case: &Case<'_>, held: &Version) -> bool {
+    held.fence.as_ref().map(|fence| fence.epoch.0) == Some(case.poll.epoch)
+        && held.at >= case.service.born_at
+        && !case.file.is_observed()
+        && case.had_version(held.at).is_ok()
+}
+
 fn time_to_find(case: &Case<'_>, route: Route<'_>, held: &Version) -> Result<u64, Excuse> {
-    case.had_version(held.at)?;
-    let epoch = held.fence.as_ref().map(|fence| fence.epoch.0);
-    unless(
-        epoch != Some(case.poll.epoch) || held.at < case.service.born_at || case.file.is_observed(),
-        "the decision in effect did not write it",
-    )?;
     if held.listed_ttl == held.rrset.ttl {
         return time_to_look(case, route);
     }

@@ -122,25 +122,20 @@ fn judge_sum(case: &Case<'_>, region: Region, stated: u64, court: &mut Court) {
             _ => Ok(holds),
         }
     };
-    let figures = |least| {
+    // No probe is tied to a pool's member.
+    let is_pool = case.file.settings.get("type") == Some("POOL");
+    let least = if is_pool {
+        truth.least_of_region
+    } else {
+        truth.least
+    };
+    let fits = least <= stated + error && stated <= truth.most + error;
+    court.judge("incidents/affected", verdict(fits), || {
         format!(
             "{region} has affected users for {least} to {} ms, and its incidents say {stated}",
             truth.most
         )
-    };
-
-    let fits = truth.least_of_region <= stated + error && stated <= truth.most + error;
-    court.judge("incidents/affected", verdict(fits), || {
-        figures(truth.least_of_region)
     });
-    if fits && truth.least > truth.least_of_region {
-        let is_pool = case.file.settings.get("type") == Some("POOL");
-        let is_counted = unless(is_pool, "no probe is tied to a pool's member")
-            .and(verdict(truth.least <= stated + error));
-        court.judge("incidents/single-servers", is_counted, || {
-            figures(truth.least)
-        });
-    }
 }
 
 fn judge_times(
@@ -215,6 +210,7 @@ fn truth(case: &Case<'_>, region: Region) -> Truth {
     let unconfirmed = unconfirmed_answers(case);
     let of_health = doubts_of_health(case, region);
     let of_dns = doubts_of_dns(case);
+    let unread = doubts_of_providers(case);
 
     let mut truth = Truth::default();
     for moment in (0..case.now / STEP).map(|step| step * STEP) {
@@ -227,6 +223,7 @@ fn truth(case: &Case<'_>, region: Region) -> Truth {
         let may_be_dead = of_health.at(moment).map_or(dead, |_| own);
         let may_have_users = of_dns
             .at(moment)
+            .or(unread.at(moment))
             .map_or(cached | at_moment(&unconfirmed), |_| own);
         if !may_be_dead.meets(may_have_users) {
             continue;
@@ -280,7 +277,12 @@ fn unconfirmed_answers(case: &Case<'_>) -> Vec<(Servers, Range<u64>)> {
                 .commands_since(at.saturating_sub(5_000))
                 .any(|command| command.changes_members() || matches!(command, Command::Lead(_)));
         if may_lack_leader {
-            logged_by(case, at).unwrap_or(case.now)
+            // A slow disk delays the entry that says so, while reads stay quick.
+            let spells = case.world.faults.spells();
+            let slow = spells
+                .filter(|(_, time)| is_disturbed(time))
+                .map(|(fault, _)| fault.slowness());
+            logged_by(case, at).unwrap_or(case.now) + slow.max().unwrap_or(0) / 2
         } else {
             at + 500
         }
@@ -462,22 +464,38 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
     doubts
 }
 
-/// When Quorate may not know what resolvers have.
-fn doubts_of_dns(case: &Case<'_>) -> Doubts {
-    let mut doubts = Doubts::default();
+/// When Quorate cannot see what DNS answers. It may count too much then, but never too little.
+fn doubts_of_providers(case: &Case<'_>) -> Doubts {
     let hides_dns = |fault: &Fault| {
         let provider = fault.broken_api().or(fault.late_nameservers());
         provider.is_some_and(|provider| case.file.providers.contains(&provider))
             || fault.locked_out(case.app).is_some()
     };
+    let versions = case.records().flat_map(|(_, record)| &record.versions);
+    let answered = versions.map(|version| u64::from(version.rrset.ttl) * 1_000);
     let files = case.service.files.iter();
+    let ttl = files.map(|(_, file)| file.ttl).chain(answered).max();
+    let pauses = case.file.providers.iter().map(|own| case.retry_pause(*own));
+    let aftermath = pauses.max().unwrap_or(0) + ttl.unwrap_or(0);
+    let doubt = |time: &Range<u64>| {
+        let time = time.start..time.end.saturating_add(aftermath);
+        (time, "Quorate cannot know what DNS answers")
+    };
+    Doubts(case.world.faults.times(hides_dns).map(doubt).collect())
+}
+
+/// When Quorate may not know what resolvers have.
+fn doubts_of_dns(case: &Case<'_>) -> Doubts {
+    // Without answers of the nameservers, it must believe the provider.
+    let hides_answers =
+        |fault: &Fault| matches!(fault, Fault::SecondarySilent(_) | Fault::LateWrites(..));
+    let mut doubts =
+        if case.file.asks_nameservers() && !case.world.faults.any_since(0, hides_answers) {
+            Doubts::default()
+        } else {
+            doubts_of_providers(case)
+        };
     let versions = || case.records().flat_map(|(_, record)| &record.versions);
-    let answered = versions().map(|version| u64::from(version.rrset.ttl) * 1_000);
-    let ttl = files
-        .map(|(_, file)| file.ttl)
-        .chain(answered)
-        .max()
-        .unwrap_or(0);
     // Quorate counts with the highest TTL of the service, and may never see one that only nameservers raise.
     for raised in versions().filter(|version| version.has_high_ttl()) {
         if case.file.providers.len() > 1
@@ -486,14 +504,6 @@ fn doubts_of_dns(case: &Case<'_>) -> Doubts {
         {
             doubts.0.push((raised.at..case.now, "the TTLs differ"));
         }
-    }
-    let pauses = case.file.providers.iter().map(|own| case.retry_pause(*own));
-    let pause = pauses.max().unwrap_or(0);
-    for time in case.world.faults.times(hides_dns) {
-        let time = time.start..time.end.saturating_add(pause + ttl);
-        doubts
-            .0
-            .push((time, "Quorate cannot know what DNS answers"));
     }
 
     for (_, record) in case.records() {
@@ -507,7 +517,7 @@ fn doubts_of_dns(case: &Case<'_>) -> Doubts {
             .min();
         doubts
             .0
-            .extend(first.map(|at| (at..case.now, "others have changed the records")));
+            .extend(first.map(|at| (at..case.now, "somebody else wrote a record")));
     }
 
     let adopted = case

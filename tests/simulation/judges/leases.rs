@@ -77,9 +77,14 @@ impl Leases {
                 .values()
                 .filter(|switch| switch.from() != switch.to || case.file.has_database())
                 .count();
-            court.owe("18/granted", (moves, case.poll.term), limit(), || {
-                format!("{primary} is the primary, and gets no lease")
-            });
+            case.owe_or_show(
+                court,
+                "18/granted",
+                (moves, case.poll.term),
+                limit(),
+                &["not-protected"],
+                || format!("{primary} is the primary, and gets no lease"),
+            );
         }
     }
 

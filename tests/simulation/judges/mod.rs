@@ -1,10 +1,12 @@
 //! The judges. They are written from the manual and the invariants, and import no rule of the product.
 //!
 //! They see the world (servers and their access logs, records, the providers' logs, databases, notices) and the answers of the API.
-//! Each check is named after its invariant or subject, such as `12/dead-region`.
+//! Each check is named after its invariant or subject, such as `9/served`.
+//!
+//! Three of them know no feature: `served`, `quiet` and `told`.
 
+mod advice;
 pub mod agreement;
-mod alarms;
 mod availability;
 mod case;
 mod consensus;
@@ -16,22 +18,26 @@ mod destinations;
 mod elections;
 mod gates;
 mod high_ttl;
+mod holds;
 mod incidents;
 pub mod known;
 mod leases;
 mod names;
 mod notices;
-mod outages;
 mod placement;
 mod previews;
 mod promise;
 mod promotions;
+mod quiet;
 mod quorum;
 mod scene;
+mod served;
 mod servers;
 mod steady;
 mod steps;
 mod succession;
+mod told;
+mod users;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -49,6 +55,7 @@ pub const LOOK_INTERVAL: u64 = 250;
 #[derive(Default)]
 struct Panel {
     proof: Proof,
+    advice: advice::Effects,
     availability: availability::Availability,
     delivery: delivery::Success,
     leases: leases::Leases,
@@ -80,6 +87,7 @@ impl Panel {
                 judge(case, &decision, court);
             }
         }
+        self.advice.look(case, court);
         self.delivery.look(case, court);
         self.availability.look(case, court);
         self.leases.look(case, court);
@@ -89,7 +97,9 @@ impl Panel {
         for look in [
             writes::look,
             decisions::look,
-            outages::look,
+            served::look,
+            quiet::look,
+            told::look,
             placement::look,
             servers::look,
             delivery::look,
@@ -97,7 +107,6 @@ impl Panel {
             steps::look,
             promotions::look,
             succession::look,
-            alarms::look,
             agreement::look_at_service,
             notices::look_at_service,
             incidents::look,
@@ -167,6 +176,7 @@ pub struct Bench {
     pub court: Court,
     /// The violation that the script is about.
     awaited: Option<String>,
+    grammar: advice::Grammar,
     consensus: consensus::Consensus,
     elections: elections::Elections,
     /// By service and the beginning of its life.
@@ -214,6 +224,7 @@ impl Bench {
         let judged = court.violations.len();
         self.consensus.look(scene, court);
         self.elections.look(scene, court);
+        self.grammar.look(scene, court);
         notices::look(scene, court);
         agreement::look(scene, court);
         known::recognise(&mut court.violations[judged..], scene, None);

@@ -60,9 +60,11 @@ impl Names {
             case.service.switches.len(),
             case.service.files.len(),
             name.answered.0,
+            case.was_shaken(case.ago(1_000)),
         );
         let limit = time_to_find(case).map(|time| time + CONFIRMATION_TIME.min(max_delay));
         if has("wrong-answer") {
+            court.note_kept("names/alarm", era);
             let lately = Some(case.ago(ROUND + 3_000));
             let is_true = unless(
                 self.unknown_at >= lately,
@@ -88,7 +90,7 @@ impl Names {
                 "the name is wrong, and has no finding".to_owned()
             });
         } else if failing == 1 && !has("silent-nameserver") {
-            court.owe("names/warning", era, limit, || {
+            court.owe("names/alarm", era, limit, || {
                 "a nameserver fails, and has no finding".to_owned()
             });
         }
@@ -168,7 +170,6 @@ fn is_known(case: &Case<'_>) -> Result<(), Excuse> {
 /// A node that starts, or sees again, begins to count from zero. A first decision gives the provider time for any region.
 fn time_to_find(case: &Case<'_>) -> Result<u64, Excuse> {
     is_known(case)?;
-    unless(case.was_shaken(case.ago(1_000)), "nodes come and go")?;
     unless(
         case.world.faults.any(|fault| {
             matches!(

@@ -17,7 +17,7 @@ const SUMMARY_DELAY: u64 = 310_000;
 const SWEEP: u64 = 300_000;
 
 /// The region that a reader finds in the text.
-fn region_in(notice: &Notice) -> Option<Region> {
+pub(super) fn region_in(notice: &Notice) -> Option<Region> {
     notice
         .text
         .split([' ', ',', ':', ';'])
@@ -63,13 +63,8 @@ pub fn look(scene: &Scene<'_>, court: &mut Court) {
             .time_to_log()
             .map(|time| time + if is_summary { SUMMARY_DELAY } else { END_DELAY });
         let limit = limit.and_then(|time| Ok(time + time_for_lost(scene, notice)?));
-        let check = if Some(notice.at) <= scene.world.restored_at {
-            "notices/ends-after-restore"
-        } else {
-            "notices/ends"
-        };
         court.owe(
-            check,
+            "notices/ends",
             (notice.is_page, &notice.subject, scene.seen.term),
             limit,
             || {
@@ -112,7 +107,7 @@ pub(super) fn time_for_lost(scene: &Scene<'_>, notice: &Notice) -> Result<u64, E
     )?;
     unless(
         scene.world.cluster.has("release"),
-        "the cluster had version 0",
+        "the cluster has version 0",
     )?;
     Ok(SWEEP)
 }
@@ -208,56 +203,15 @@ pub fn look_at_service(case: &Case<'_>, court: &mut Court) {
             judge_early_stop(case, notice, court);
         } else if notice.is_over {
             judge_end(case, notice, court);
-        } else if let Some(region) = region_in(notice)
-            .filter(|region| notice.topic == "region-down" && case.is_dead(*region))
+        } else if notice.topic == "region-down"
+            && notice.text.contains("503")
+            && region_in(notice).is_some_and(|region| case.is_dead(region))
         {
-            if notice.text.contains("503") {
-                court.require("notices/cause", notice.text.contains("database"), || {
-                    format!("the servers name their database: {}", notice.text)
-                });
-            }
-            let has_users = case.world.records.served(case.app).meets(region.servers());
-            if notice.is_page
-                && !has_users
-                && !has_drain_ended(case, region)
-                && case.was_always(case.ago(case.file.detection() + 2_000), |poll| {
-                    poll.drained.meets(region.servers())
-                })
-            {
-                // Version 0 can only name the drain. Nor does Quorate know at once that the nameservers have followed.
-                let is_settled = unless(
-                    case.service
-                        .switches_since(case.ago(20_000))
-                        .next()
-                        .is_some()
-                        || case.service.verdict.phase() != Phase::Serving
-                        || case.poll.primary == Some(region)
-                        || case.was_edited(0)
-                        || case
-                            .routes()
-                            .iter()
-                            .any(|it| it.traffic.servers.meets(region.servers())),
-                    "users may still be sent there",
-                );
-                let is_named =
-                    case.had_version(case.ago(10_000)).is_err() && notice.text.contains("drain");
-                court.judge("notices/drained", is_settled.map(|()| is_named), || {
-                    format!(
-                        "the region is drained, and the pager rings: {}",
-                        notice.text
-                    )
-                });
-            }
+            court.require("notices/cause", notice.text.contains("database"), || {
+                format!("the servers name their database: {}", notice.text)
+            });
         }
     }
-}
-
-/// The API shows the end of a drain only at its next answer.
-fn has_drain_ended(case: &Case<'_>, region: Region) -> bool {
-    let key = format!("drain/{region}");
-    let mut notices = case.world.inbox.all.iter();
-    let last = notices.rfind(|it| !it.is_page && it.finding == key);
-    last.is_some_and(|it| it.is_over)
 }
 
 /// Its notice follows the caches, and not the region's health.
@@ -296,7 +250,7 @@ fn judge_end(case: &Case<'_>, end: &Notice, court: &mut Court) {
         _ => return,
     };
     let is_clear = unless(
-        case.was_commanded(since) || case.was_edited(0) || case.service.born_at > since,
+        case.was_commanded(since) || case.had_edit(since) || case.service.born_at > since,
         "people interfere",
     );
     let was_prompt = unless(

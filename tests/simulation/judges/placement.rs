@@ -3,7 +3,7 @@
 use super::case::{Case, Route};
 use super::court::{Court, Excuse, unless};
 use crate::simulation::clock::time_of;
-use crate::simulation::script::{Fault, Region, Servers};
+use crate::simulation::script::{Region, Servers};
 
 /// How long a practice stays away.
 const PRACTICE: u64 = 60_000;
@@ -12,11 +12,13 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
     let Some(primary) = case.poll.primary else {
         return;
     };
+    if case.file.is_observed() {
+        return;
+    }
     for route in case.routes() {
         judge_rest(case, route, primary, court);
         for region in (route.traffic.servers & case.file.servers).regions() {
             judge_drain(case, route, region, court);
-            judge_grey(case, route, region, court);
         }
     }
     judge_practice(case, court);
@@ -27,7 +29,7 @@ pub fn is_ready(case: &Case<'_>, region: Region) -> bool {
 }
 
 /// The time for a move away from a region, if enough others can take its traffic.
-fn time_to_leave(case: &Case<'_>, route: Route<'_>, region: Region) -> Result<u64, Excuse> {
+pub fn time_to_leave(case: &Case<'_>, route: Route<'_>, region: Region) -> Result<u64, Excuse> {
     let time = case.time_to_improve(route)?;
     unless(
         case.others(region)
@@ -72,10 +74,12 @@ fn judge_rest(case: &Case<'_>, route: Route<'_>, primary: Region, court: &mut Co
         )?;
         Ok(time + case.file.recovery() + case.longest_wait_of(missing))
     };
-    court.owe(
+    case.owe_or_show(
+        court,
         "23/at-rest",
         (route.name(), missing.0, case.poll.epoch),
         limit(),
+        &["servers-out", "moved", "not-protected"],
         || format!("{} lacks {missing}, which lives", route.name()),
     );
 }
@@ -90,81 +94,15 @@ fn judge_drain(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Co
         } else {
             limit
         };
-        court.owe(
+        case.owe_or_show(
+            court,
             "15/drain",
             (route.name(), region.0, case.service.switches.len()),
             limit,
+            &["drain-unfinished"],
             || format!("{} holds {region}, which is drained", route.name()),
         );
     }
-}
-
-/// With "5 of 20", what fails every third request loses its traffic.
-fn judge_grey(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Court) {
-    let own = case.file.of(region);
-    let grey = (route.traffic.servers & own & case.health.grey & case.proven) - case.health.dead;
-    if grey.is_empty() || !case.file.has_tolerance || case.file.has("need") {
-        return;
-    }
-    let can_stay = case
-        .file
-        .settings
-        .value::<u64>("min_up")
-        .is_some_and(|least| {
-            (own - grey - case.health.dead - case.poll.drained_servers).len() >= least
-        });
-    let limit = || {
-        unless(case.is_in_window(), "a maintenance window")?;
-        unless(
-            case.was_shaken(case.ago(5_000))
-                || case
-                    .world
-                    .faults
-                    .any(|fault| matches!(fault, Fault::Cut(..) | Fault::OneWay(..))),
-            "the leader may hear too few sites",
-        )?;
-        if can_stay || case.poll.rollout.is_some() {
-            case.had_version(case.now)?;
-        }
-        // Traffic does not return to a region that is no better.
-        let is_stranded = case
-            .poll
-            .rollout
-            .is_some_and(|(old, new)| new == region && !is_ready(case, old));
-        unless(
-            is_stranded && !can_stay,
-            "the rollout's old region is not ready",
-        )?;
-        let time = if can_stay {
-            let clean = (own & route.traffic.servers)
-                .each()
-                .filter(|it| case.are_clean(*it));
-            unless(
-                Some(clean.count()) < case.file.settings.value("min_up"),
-                "too few other servers are clean",
-            )?;
-            case.time_to_improve(route)
-        } else {
-            time_to_leave(case, route, region)
-        };
-        Ok(time? + 22 * case.file.interval)
-    };
-    let check = if can_stay {
-        "24/grey-server"
-    } else {
-        "12/grey-region"
-    };
-    court.owe(
-        check,
-        (route.name(), grey.0, case.deployment.changed_at()),
-        limit(),
-        || {
-            format!(
-                "{} holds {grey}, which fails every third request",
-                route.name()
-            )
-        },
-    );
 }
 
 fn judge_practice(case: &Case<'_>, court: &mut Court) {
@@ -183,7 +121,7 @@ fn judge_practice(case: &Case<'_>, court: &mut Court) {
     let limit = || {
         let time = case.time_to_decide()?;
         unless(
-            case.was_commanded(began) || case.was_edited(0) || case.is_reborn(),
+            case.was_commanded(began) || case.had_edit(began) || case.is_reborn(),
             "people interfere",
         )?;
         unless(
@@ -195,10 +133,12 @@ fn judge_practice(case: &Case<'_>, court: &mut Court) {
         )?;
         Ok(time + PRACTICE + case.file.max_publication())
     };
-    court.owe(
+    case.owe_or_show(
+        court,
         "15/practice-returns",
         (away.status, case.poll.term),
         limit(),
+        &["moved"],
         || format!("the practice has not returned to {home}"),
     );
 }

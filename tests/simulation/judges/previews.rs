@@ -54,7 +54,7 @@ fn is_only_cause(case: &Case<'_>, call: &Call) -> Result<(), Excuse> {
         };
     let calm_since = since.saturating_sub(waits).max(1);
     unless(
-        case.calls_since(since).count() > 1 || case.was_edited(0),
+        case.calls_since(since).count() > 1 || case.had_edit(calm_since),
         "people interfere",
     )?;
     unless(

@@ -2,9 +2,9 @@
 
 use super::case::{CHECK_PERIOD, Case, HANDOVER};
 use super::court::{Court, Excuse, unless};
-use crate::simulation::clients::seen::Readiness;
+use crate::simulation::clients::seen::{Answer, Readiness};
 use crate::simulation::play::BEGIN;
-use crate::simulation::script::{Fault, Region};
+use crate::simulation::script::{Command, Fault, Region};
 
 /// What happens within this time happens together.
 const MOMENT: u64 = 500;
@@ -20,6 +20,7 @@ pub struct Promise {
 impl Promise {
     pub fn look(&mut self, case: &Case<'_>, court: &mut Court) {
         judge_healthy(case, court);
+        judge_drills(case, court);
         let changed_at = case.deployment.changed_at();
         if let Some(primary) = case
             .poll
@@ -43,6 +44,7 @@ impl Promise {
             && let called = case.service.polls_since(at)[0]
             && called.readiness != Readiness::NotProtected
             && called.answered + 1_500 > at
+            && has_seen_all(case, at)
         {
             court.owe("19/promise", at, limit(case, at, called.readiness), || {
                 format!(
@@ -54,17 +56,60 @@ impl Promise {
     }
 }
 
-fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> {
+/// The invariant speaks only of faults and commands that are older than the nodes' checks. `9/served` judges all other deaths.
+fn has_seen_all(case: &Case<'_>, death: u64) -> bool {
     let faults = &case.world.faults;
     let calm = death.saturating_sub(CHECK_PERIOD).max(BEGIN - 1)..death - MOMENT;
-    let together = calm.end..death + MOMENT;
+    let is_young_loss_of_right = |fault: &Fault| {
+        time_to_see_lost_right(case, fault).is_some_and(|time| {
+            faults.changed(death.saturating_sub(time)..death, |own| own == fault)
+        })
+    };
+    !faults.changed(calm.clone(), |_| true)
+        && !faults.any(is_young_loss_of_right)
+        && case.deployment.during(calm.clone()).count() == 1
+        && case.world.nodes_changed_at <= calm.start
+        && !case.was_edited(calm.start)
+        && case.seen.commands_since(calm.start).next().is_none()
+}
+
+/// "Protected" and the drill are one check. But the drill also names what only one node lacks, and a switch that is under way.
+fn judge_drills(case: &Case<'_>, court: &mut Court) {
+    for (call, answer) in case.answers() {
+        if let Answer::Drilled(stops) = answer
+            && call.command == Command::Drill(case.app)
+            && case.was_always(call.sent_at, |poll| {
+                poll.readiness != Readiness::NotProtected
+            })
+            && has_seen_all(case, case.now + MOMENT)
+            && !case
+                .health
+                .troubled
+                .meets(case.file.servers - case.health.dead)
+        {
+            let stop = stops
+                .iter()
+                .find(|stop| stop.node.is_none() && stop.subject != "switch");
+            court.judge(
+                "17/told",
+                case.had_version(call.sent_at.saturating_sub(5_000))
+                    .map(|()| stop.is_none()),
+                || format!("it is called protected, and its drill fails: {stop:?}"),
+            );
+        }
+    }
+}
+
+fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> {
+    let faults = &case.world.faults;
+    let together = death - MOMENT..death + MOMENT;
     let is_own_death =
         |fault: &Fault| matches!(fault, Fault::Down(..) | Fault::Gone(..) | Fault::Hangs(..));
     let deaths_of_nodes = faults
         .times(|fault| matches!(fault, Fault::PowerOff(_)))
         .filter(|time| together.contains(&time.start))
         .count();
-    let [before, after] = [calm.end, case.now].map(|time| {
+    let [before, after] = [together.start, case.now].map(|time| {
         case.deployment
             .during(time..time)
             .last()
@@ -73,23 +118,6 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
             & case.file.servers
     });
 
-    let is_young = faults.changed(calm.clone(), |_| true)
-        || case.deployment.during(calm.clone()).count() > 1
-        || case.world.nodes_changed_at > calm.start;
-    unless(
-        is_young
-            || case.was_edited(calm.start)
-            || case.seen.commands_since(calm.start).next().is_some(),
-        "a fault or a command is younger than the checks",
-    )?;
-    unless(
-        faults.any(|fault| {
-            time_to_see_lost_right(case, fault).is_some_and(|time| {
-                faults.changed(death.saturating_sub(time)..death, |it| it == fault)
-            })
-        }),
-        "a fault or a command is younger than the checks",
-    )?;
     let is_more = faults.changed(together.clone(), |fault| {
         !is_own_death(fault) && !matches!(fault, Fault::PowerOff(_))
     }) || faults.changed(together.end..case.now + 1, |_| true);
@@ -123,7 +151,7 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
         }),
         "no check can see the fault",
     )?;
-    unless(case.is_in_window(), "a maintenance window has opened")?;
+    unless(case.is_in_window(), "a maintenance window")?;
 
     let may_hand_over = faults.any(|fault| {
         fault.locked_out(case.app).is_some() || matches!(fault, Fault::Cut(..) | Fault::OneWay(..))
@@ -169,36 +197,34 @@ fn judge_healthy(case: &Case<'_>, court: &mut Court) {
     if case.poll.readiness != Readiness::NotProtected || !case.world.faults.active().is_empty() {
         return;
     }
-    let limit = || {
-        let time = case.time_to_decide()?;
-        let is_ready = |region: Region| {
-            case.is_clean(region)
-                && !case.is_drained(region)
-                && (case.poll.primary == Some(region) || case.has_open_gates(region))
-        };
-        unless(
-            !case.file.servers.regions().all(is_ready) || case.is_in_window(),
-            "a region is not ready",
-        )?;
-        unless(
-            case.was_edited(0) || case.poll.primary.is_none(),
-            "somebody else wrote a record",
-        )?;
-        unless(
-            case.file.has_database() && case.file.settings.get("promotion") != Some("automatic"),
-            "a failover needs approval",
-        )?;
-        if case.file.has_database() {
-            unless(case.may_be_paused(), "the fence is paused")?;
-            unless(!case.had_sound_watchdogs(0), "a region has no watchdog")?;
-            unless(!case.has_fit_primary(), "the server is no healthy primary")?;
-        }
-        Ok(time + CHECK_PERIOD)
+    let is_ready = |region: Region| {
+        case.is_clean(region)
+            && !case.is_drained(region)
+            && (case.poll.primary == Some(region) || case.has_open_gates(region))
     };
-    court.owe("19/healthy", case.service.switches.len(), limit(), || {
-        format!(
-            "all is healthy, but: {}",
-            case.service.verdict.not_protected()
-        )
-    });
+    let can_promote = || {
+        case.file.settings.get("promotion") == Some("automatic")
+            && !case.may_be_paused()
+            && case.had_sound_watchdogs(0)
+            && case.has_fit_primary()
+    };
+    let is_held = case.file.is_observed() || case.poll.is_frozen || case.is_in_window();
+    let has_way = if case.file.providers.is_empty() {
+        !case.world.cluster.has("public_port")
+    } else {
+        !case.had_edit(case.now) && case.poll.primary.is_some()
+    };
+    if !is_held
+        && has_way
+        && case.file.servers.regions().all(is_ready)
+        && (!case.file.has_database() || can_promote())
+    {
+        let limit = case.time_to_decide().map(|time| time + CHECK_PERIOD);
+        court.owe("19/healthy", case.service.switches.len(), limit, || {
+            format!(
+                "all is healthy, but: {}",
+                case.service.verdict.not_protected()
+            )
+        });
+    }
 }

@@ -5,11 +5,8 @@ use quorate::proto::v1::{Phase, StepProgress};
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use crate::simulation::script::file::DATABASE_INTERVAL;
-use crate::simulation::script::{Command, Fault, Region};
+use crate::simulation::script::{Command, Fault, Region, Servers};
 use crate::simulation::world::actions::{Run, name_of};
-
-/// A problem must last 10 s before its notice begins, and the leader looks every 2 s.
-const NOTICE_DELAY: u64 = 12_000;
 
 pub fn look(case: &Case<'_>, court: &mut Court) {
     if !case.file.has_database() {
@@ -89,33 +86,24 @@ fn judge_hold(case: &Case<'_>, court: &mut Court) {
         why,
         retries.count(),
     );
-    if !case.world.inbox.has_alarm(case.app) {
-        let limit = case.time_to_log().map(|time| time + NOTICE_DELAY);
-        court.owe("12/held-with-alarm", subject, limit, || {
-            format!("no alarm says: {why}")
-        });
-    }
-
-    // The other judges excuse each hold. Those of watchdogs must end by themselves.
-    if [
+    // The holds of watchdogs must end by themselves.
+    let of_watchdogs = [
         "nothing is fenced yet",
         "the promotion waits",
         "traffic has moved",
-    ]
-    .iter()
-    .any(|words| why.starts_with(words))
-    {
-        let limit = || {
-            unless(case.may_be_paused(), "the fence is paused")?;
-            unless(!case.had_sound_watchdogs(0), "a watchdog is in trouble")?;
-            unless(
-                !case.is_fenced() && !case.has_fit_primary(),
-                "the server is no healthy primary",
-            )?;
-            Ok(case.time_to_log()? + case.longest_lease() * 11 / 10 + 6_000)
-        };
-        court.owe("12/needless-hold", subject, limit(), || {
-            format!("all is healthy, but {why}")
+    ];
+    let has_reason = !of_watchdogs.iter().any(|words| why.starts_with(words))
+        || case.may_be_paused()
+        || !case.had_sound_watchdogs(0)
+        || !case.is_fenced() && !case.has_fit_primary();
+    if has_reason && case.has_finding(&["stuck"]) {
+        court.note_kept("12/held", subject);
+    } else {
+        let limit = case
+            .time_to_log()
+            .map(|time| time + case.longest_lease() * 11 / 10 + 6_000);
+        court.owe("12/held", subject, limit, || {
+            format!("a hold lacks its reason or its finding: {why}")
         });
     }
 }
@@ -160,21 +148,19 @@ fn judge_dead_databases(case: &Case<'_>, court: &mut Court) {
     };
     for region in case.file.servers.regions().filter(is_overlooked) {
         let limit = || {
-            let is_new = case.is_reborn()
+            let deaths = case.world.faults.times(kills(region));
+            let first_death = deaths.map(|time| time.start).min().unwrap_or(0);
+            let before = first_death.saturating_sub(3 * DATABASE_INTERVAL);
+            let has_changed = case.is_reborn()
                 || case.service.files.len() > 1
                 || case.seen.commands_since(0).any(Command::changes_members);
-            unless(is_new, "the probe may never have passed")?;
-            unless(
-                case.world.faults.any(Fault::cuts_links),
-                "the leader may hear too few sites",
-            )?;
-            Ok(case.time_to_judge()? + (case.file.fall + 1) * DATABASE_INTERVAL)
+            let is_new = has_changed
+                && (case.service.file_since() > before || !case.is_undisturbed(case.now - before));
+            unless(is_new, "a probe has never passed")?;
+            Ok(case.time_to_see(Servers::NONE)? + (case.file.fall + 1) * DATABASE_INTERVAL)
         };
-        court.owe(
-            "12/dead-database",
-            (region.0, case.poll.term),
-            limit(),
-            || format!("the database of {region} is dead, and the region is not down"),
-        );
+        court.owe("17/told", (region.0, case.era()), limit(), || {
+            format!("the database of {region} is dead, and the region is not down")
+        });
     }
 }

@@ -24,14 +24,19 @@ fn can_spare(case: &Case<'_>, region: Region, among: Servers) -> bool {
 }
 
 pub fn look(case: &Case<'_>, court: &mut Court) {
+    if case.file.is_observed() {
+        return;
+    }
     for route in case.routes() {
         for server in (route.traffic.servers & case.poll.drained_servers).each() {
             let is_needed = !can_spare(case, server.first().0, route.traffic.servers);
             let limit = unless(is_needed, "its region needs it").and(case.time_to_improve(route));
-            court.owe(
+            case.owe_or_show(
+                court,
                 "15/server-drain",
                 (route.name(), server.0, case.service.switches.len()),
                 limit.map(|time| time + case.file.recovery()),
+                &["drain-unfinished"],
                 || format!("{} holds {server}, which is drained", route.name()),
             );
         }

@@ -27,9 +27,14 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
             case.poll.term,
             case.deployment.changed_at(),
         );
-        court.owe("12/gives-way", subject, limit(case, primary), || {
-            format!("{primary} could be left, but {}", progress.next())
-        });
+        case.owe_or_show(
+            court,
+            "12/gives-way",
+            subject,
+            limit(case, primary),
+            &[],
+            || format!("{primary} could be left, but {}", progress.next()),
+        );
     }
 }
 

@@ -34,6 +34,9 @@ impl Intents {
             });
 
             if let Some(switch) = switch {
+                if switch.cause == "adopt" {
+                    judge_adoption(case, &write, court);
+                }
                 let is_equal = case
                     .has_same_file(write.at.saturating_sub(2_000))
                     .map(|()| case.service.traffic_of(switch) == traffic);
@@ -46,6 +49,63 @@ impl Intents {
                 });
             }
         }
+    }
+}
+
+/// A first decision has no rules of its own. It must still not send users where the placement or the steps would not.
+fn judge_adoption(case: &Case<'_>, write: &SentWrite, court: &mut Court) {
+    let written = write.traffic.servers;
+    let mut held = case.records().map(|(_, record)| record.held_at(write.at));
+
+    let mut runs = case.world.actions.runs.iter();
+    let promotion = runs.rfind(|run| {
+        let has_ended = run
+            .ended
+            .is_some_and(|(at, is_done)| is_done && at < write.at);
+        run.app == case.app && run.action.name() == "promote" && has_ended
+    });
+    if let Some(writer) = promotion.map(|run| run.to.servers()) {
+        let leaves_writer = !written.meets(writer)
+            && held.any(|held| {
+                held.is_some_and(|held| held.fence.is_some() && held.traffic.servers.meets(writer))
+            });
+        court.require("21/order", !leaves_writer, || {
+            format!("an adoption writes {written} over the region that was promoted")
+        });
+        return;
+    }
+
+    if held.all(|held| held.is_none()) && case.file.has_addresses() {
+        let lately = case.service.born_at.saturating_sub(2_000)..write.at;
+        let is_unfit = |server: &Servers| {
+            case.deployment.were_dead(*server, lately.clone())
+                || case
+                    .service
+                    .polls
+                    .iter()
+                    .all(|poll| poll.drained_servers.meets(*server))
+        };
+        let unfit: Servers = written.each().filter(is_unfit).collect();
+        let others = (written - unfit).each();
+        let fit = others.filter(|server| case.deployment.were_sound(*server, lately.clone()));
+        let least = case.file.settings.value("min_up").unwrap_or(1);
+        let is_clear = case
+            .had_version(lately.start)
+            .and(case.has_same_file(case.service.born_at))
+            .and(unless(
+                case.had_fault(case.now - lately.start + 10_000, |fault| {
+                    !fault.hits_servers()
+                }),
+                "faults interfere",
+            ))
+            .and(unless(
+                case.was_commanded(case.service.born_at),
+                "people interfere",
+            ));
+        let is_needless = !unfit.is_empty() && fit.count() >= least;
+        court.judge("24/first-write", is_clear.map(|()| !is_needless), || {
+            format!("a new record gets {unfit}, which is dead or drained")
+        });
     }
 }
 

@@ -229,6 +229,8 @@ events! {
         "rejoin" => Rejoin(service: App),
         /// The region that the setting `unwatched` names gets its watchdog.
         "install-watchdog" => InstallWatchdog(service: App),
+        /// Reads the service's status, and types the first advice that changes something.
+        "follow-advice" => FollowAdvice(service: App),
         /// Restarts a node with this release.
         "upgrade" => Upgrade(node: Seat),
         /// All nodes are lost, and a new one continues from the last backup.
@@ -245,6 +247,13 @@ impl Fault {
                 self,
                 Self::PowerOff(_) | Self::Blackout | Self::DiskHangs(_)
             )
+    }
+
+    pub fn hits_servers(&self) -> bool {
+        matches!(
+            self,
+            Self::Down(..) | Self::Gone(..) | Self::Hangs(..) | Self::Grey(..)
+        )
     }
 
     pub fn slows_log(&self) -> bool {

@@ -77,6 +77,7 @@ pub const CLUSTER_KEYS: &[Key] = &[
     // Calls a minute at provider b.
     key("call_limit", "120 600", ""),
     key("replication", "100ms 2s 20s", ""),
+    key("public_port", "no", ""),
 ];
 
 /// Without them a service has two regions of one server, an A record at provider a, and a probe each second.
@@ -91,6 +92,8 @@ pub const SERVICE_KEYS: &[Key] = &[
     key("dns", "10s 10s 1m", "mode=answer"),
     // What the records hold before the service is created.
     key("existing", "eu us eu1", ""),
+    // Only its first `apply` creates the service.
+    key("later", "yes", "servers=2"),
     // So many servers must share the traffic, or they fail.
     key("load", "2 2 3", "active=all"),
     // Workers in each region ask for the lease.
@@ -205,6 +208,7 @@ impl Settings {
                 "providers",
                 "type",
                 "existing",
+                "later",
                 "load",
                 "jobs",
                 "fence",

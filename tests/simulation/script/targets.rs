@@ -155,7 +155,7 @@ impl Script {
             | Deed::RaiseFence(app, provider) => self.check_record(app.into(), provider),
             Deed::RepeatWrite(app) => self.check_record(app.into(), Provider::UNCONDITIONAL),
             Deed::InstallWatchdog(app) => self.check_database(app),
-            Deed::Rejoin(app) => self.check_service(app.into()),
+            Deed::Rejoin(app) | Deed::FollowAdvice(app) => self.check_service(app.into()),
             Deed::Upgrade(seat) => self.check_seat(seat),
             Deed::Restore => {
                 let has_backup = self.commands().any(|command| *command == Command::Backup);

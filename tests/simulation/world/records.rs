@@ -102,6 +102,7 @@ pub struct StoredRecord {
     pub fence: Option<Fence>,
     /// When somebody else last changed the fence.
     pub fence_edited_at: Option<u64>,
+    /// Until Quorate writes above it.
     pub was_fence_raised: bool,
 }
 
@@ -127,7 +128,15 @@ impl StoredRecord {
             .filter(|version| version.fence.is_none() && version.at > 0)
     }
 
+    /// When both nameservers first answered what Quorate wrote after this time.
+    pub fn rewritten_after(&self, then: u64) -> Option<u64> {
+        let mut later = self.versions.iter().filter(|version| version.at > then);
+        later.find(|version| version.fence.is_some())?.published[1]
+    }
+
     pub fn write(&mut self, at: u64, rrset: RrSet, fence: Option<Fence>) {
+        let epoch = |fence: &Option<Fence>| fence.as_ref().map(|fence| fence.epoch);
+        self.was_fence_raised &= self.fence.is_none() || epoch(&fence) <= epoch(&self.fence);
         self.fence = fence.clone().or(self.fence.take());
         let edited = self.held().filter(|_| fence.is_none());
         let written_ttl = edited.map_or(rrset.ttl, |held| held.written_ttl);

@@ -1,0 +1,221 @@
+//! Told (invariant 17): what the status says of users agrees with what the world's clients get.
+
+use quorate::proto::v1 as pb;
+
+use super::agreement::time_to_tell;
+use super::case::Case;
+use super::court::{Court, Excuse, unless};
+use super::users::WINDOW_CHECKS;
+use super::writes::holds_late_write;
+use crate::simulation::clients::seen::Readiness;
+use crate::simulation::script::{Region, Servers};
+use crate::simulation::world::records::Version;
+
+const CHECK: &str = "17/told";
+
+/// The conditions in which users get a server that fails.
+const FAILING: [&str; 3] = ["down", "dead-server", "degraded"];
+
+/// Notices of several services wait for each other.
+const GATHERING: u64 = 15_000;
+
+pub fn look(case: &Case<'_>, court: &mut Court) {
+    for judge in [
+        judge_harm,
+        judge_move,
+        judge_overload,
+        judge_protection,
+        judge_lost_standby,
+        judge_simulation,
+    ] {
+        judge(case, court);
+    }
+}
+
+fn findings<'a>(case: &Case<'a>) -> impl Iterator<Item = &'a pb::StatusFinding> {
+    case.service.verdict.findings.iter()
+}
+
+/// Whether the records hold only what the decisions of this life have put there, or adopted.
+fn knows_records(case: &Case<'_>) -> Result<(), Excuse> {
+    unless(case.poll.primary.is_none(), "the records are not adopted")?;
+    let mut records = case.records();
+    let is_of_others = records.any(|(_, record)| {
+        let mut answers = [0, 1]
+            .into_iter()
+            .filter_map(|server| record.answer(server));
+        let is_unknown = |version: &Version| {
+            let is_own = version.fence.is_some() && version.at >= case.service.born_at;
+            let was_adopted =
+                version.at < case.service.born_at && Some(version.traffic) == case.decided();
+            !is_own && !was_adopted
+        };
+        holds_late_write(record) || answers.any(is_unknown)
+    });
+    unless(is_of_others, "somebody else wrote a record")
+}
+
+fn judge_harm(case: &Case<'_>, court: &mut Court) {
+    let failing = case.failing();
+    if !failing.is_empty() && findings(case).all(|finding| finding.harm.is_none()) {
+        let limit = || {
+            knows_records(case)?;
+            if !failing.regions().any(|region| case.is_dead(region)) {
+                case.had_version(case.now)?;
+            }
+            case.time_to_see(failing)
+        };
+        court.owe(CHECK, ("harm", case.era()), limit(), || {
+            format!("users get {failing}, which fails, and the status does not say so")
+        });
+    }
+
+    // After a drain, the status counts what resolvers have cached too.
+    let is_about_answers = |finding: &&pb::StatusFinding| {
+        FAILING.contains(&finding.condition.as_str()) && finding.kind != "stopped-early"
+    };
+    let decided = case.decided().unwrap_or_default().servers;
+    let reachable = case.answered() | decided;
+    if let Some(finding) = findings(case).find(is_about_answers)
+        && !case
+            .health
+            .troubled
+            .meets(reachable.regions().map(Region::servers).collect())
+    {
+        court.owe(CHECK, ("no harm", case.era()), time_to_calm(case), || {
+            format!("users get {reachable}, which works, but: {}", finding.text)
+        });
+    }
+}
+
+fn time_to_calm(case: &Case<'_>) -> Result<u64, Excuse> {
+    knows_records(case)?;
+    unless(case.file.has("typo"), "a probe has a mistake")?;
+    unless(
+        case.world.faults.any(|fault| {
+            let provider = fault.broken_api().or(fault.late_nameservers());
+            provider.is_some_and(|provider| case.file.providers.contains(&provider))
+                || fault.locked_out(case.app).is_some()
+        }),
+        "Quorate cannot know what DNS answers",
+    )?;
+    let window = u64::from(case.file.has_tolerance) * WINDOW_CHECKS * case.file.interval;
+    let mut writing = 0;
+    for route in case.routes() {
+        writing = writing.max(case.time_to_write(route, false)? + case.time_to_read(route));
+    }
+    Ok(case.time_to_see(Servers::NONE)? + window + writing)
+}
+
+fn judge_move(case: &Case<'_>, court: &mut Court) {
+    let says_moved = findings(case).any(|finding| finding.text.starts_with("traffic has moved"));
+    let decided = case.decided().unwrap_or_default().servers;
+    if says_moved && case.file.asks_nameservers() && !decided.meets(case.answered()) {
+        let limit = knows_records(case).and(case.time_to_log());
+        court.owe(CHECK, ("moved", case.era()), limit, || {
+            format!(
+                "the status says that traffic has moved, and all users get {}",
+                case.answered()
+            )
+        });
+    }
+}
+
+/// If no server has died of its load, and at most one has stopped twice, people have restarted them in turn.
+fn judge_overload(case: &Case<'_>, court: &mut Court) {
+    if !case.poll.is_overloaded {
+        return;
+    }
+    let history = &case.deployment.history;
+    let has_failed_twice = |server: &Servers| {
+        let fails = |place: usize| history[place].1.troubled.meets(*server);
+        let is_grey = history
+            .iter()
+            .any(|(_, health)| (health.troubled - health.dead).meets(*server));
+        is_grey
+            || (1..history.len())
+                .filter(|place| fails(*place) && !fails(place - 1))
+                .count()
+                > 1
+    };
+    let repeating: Servers = case
+        .deployment
+        .file
+        .servers
+        .each()
+        .filter(has_failed_twice)
+        .collect();
+    let has_load = history
+        .iter()
+        .any(|(_, health)| !health.overloaded.is_empty());
+    let is_true = has_load || repeating.len() > 1 || case.service.files.len() > 1;
+    court.judge(CHECK, case.had_version(0).map(|()| is_true), || {
+        format!(
+            "servers were restarted in turn, but: {}",
+            case.service.verdict.overload()
+        )
+    });
+}
+
+fn judge_protection(case: &Case<'_>, court: &mut Court) {
+    let has_no_way = case.file.providers.is_empty() && case.world.cluster.has("public_port");
+    if has_no_way && case.poll.readiness != Readiness::NotProtected {
+        let limit = case.had_version(case.now).and(case.time_to_log());
+        court.owe(CHECK, ("protected", case.era()), limit, || {
+            "no health check can ask a node, and the service is called protected".to_owned()
+        });
+    }
+}
+
+/// A region has died that nobody has drained. It is no planned work that some of its servers are drained.
+fn judge_lost_standby(case: &Case<'_>, court: &mut Court) {
+    let least = case.file.settings.value("min_up");
+    let least = least.or(case.file.settings.value("need")).unwrap_or(1);
+    for region in case.file.servers.regions() {
+        let in_service = case.file.of(region) - case.poll.drained_servers;
+        let has_died = in_service.len() >= least
+            && (case.health.dead & case.proven).contains(in_service)
+            && !case.is_drained(region)
+            && !case.answered().meets(region.servers());
+        if has_died && !case.is_paged() {
+            let limit = || Ok(case.time_to_see(in_service)? + time_to_tell(case)? + GATHERING);
+            court.owe(CHECK, ("standby", region.0, case.era()), limit(), || {
+                format!("{in_service} is dead and not drained, and the pager is silent")
+            });
+        }
+    }
+}
+
+/// In observe mode, the history shows what users would have got.
+fn judge_simulation(case: &Case<'_>, court: &mut Court) {
+    let dead = case.failing() & case.health.dead;
+    let neighbours: Servers = dead.regions().map(Region::servers).collect();
+    let has_refuge = (neighbours & case.answered()).meets(case.sound());
+    if !case.file.is_observed() || !has_refuge || case.poll.is_frozen || case.is_in_window() {
+        return;
+    }
+    let history = case.deployment.history.iter();
+    let since = history
+        .rev()
+        .take_while(|(_, health)| health.dead.meets(dead))
+        .last()
+        .map_or(0, |(at, _)| *at);
+    let is_simulated = |switch: &pb::Switch| switch.status() == pb::SwitchStatus::Simulated;
+    if !case.service.switches_since(since).any(is_simulated) {
+        let limit = || {
+            case.had_version(since)?;
+            unless(
+                case.poll.primary.is_none() || case.was_edited(0),
+                "somebody else wrote a record",
+            )?;
+            unless(
+                case.poll.drained_servers.meets(dead),
+                "people have drained it",
+            )?;
+            case.time_to_see(dead)
+        };
+        court.owe(CHECK, ("simulated", case.era()), limit(), || {
+            format!("users get {dead}, which is dead, and no switch is simulated")
+        });
+    }
+}
