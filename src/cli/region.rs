@@ -62,8 +62,10 @@ pub async fn run(
             let mut answer = session
                 .call(Kind::Write, request, Admin::undrain_region)
                 .await?;
+            let moves = answer.consequences.iter().flat_map(|all| &all.moves);
+            let moving: Vec<_> = moves.map(|coming| coming.service.clone()).collect();
             screen.report(answer.consequences.take());
-            screen.answer(&answer, |answer| describe_undrain(&region, answer))
+            screen.answer(&answer, |answer| describe_undrain(&region, answer, &moving))
         }
     }
 }
@@ -95,9 +97,16 @@ fn describe_regions(regions: &[RegionStatus]) -> String {
     text
 }
 
-fn describe_undrain(region: &RegionName, answer: &v1::UndrainRegionResponse) -> String {
+/// The services in `moving` have a line of their own, which says when.
+fn describe_undrain(
+    region: &RegionName,
+    answer: &v1::UndrainRegionResponse,
+    moving: &[String],
+) -> String {
+    let mut returning = answer.returning.clone();
+    returning.retain(|service| !moving.contains(service));
     let target = Target::Region(region.to_string());
-    let mut text = drain::describe_end(&target, answer.was_drained, &answer.returning);
+    let mut text = drain::describe_end(&target, answer.was_drained, &returning);
     if answer.was_drained && !answer.staying_away.is_empty() {
         text += &format!(
             "  staying away until `quoratectl switch home SERVICE`, or `switch start SERVICE --to {region}`: {}\n",

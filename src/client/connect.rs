@@ -99,7 +99,7 @@ impl Session {
         if let Some(node) = nodes.iter().find(|node| !is_host_and_port(node)) {
             return Err(usage(format!("`{node}` is not HOST:PORT")));
         }
-        let hint = "`quoratectl pki issue DIR --person NAME` makes certificates; set QUORATE_CA, QUORATE_CERT and QUORATE_KEY";
+        let hint = "`quoratectl pki issue DIR --person NAME --role ROLE` makes certificates; set QUORATE_CA, QUORATE_CERT and QUORATE_KEY";
         let ca = context
             .ca
             .ok_or_else(|| usage("no --ca: nodes speak mutual TLS only").hint(hint))?;
@@ -634,7 +634,7 @@ fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
     };
     let hint = match (exit, statuses.len()) {
         (Exit::Forbidden, _) => {
-            "check --ca, --cert and --key; `quoratectl pki issue DIR --person NAME` makes certificates of this cluster's CA".to_owned()
+            "check --ca, --cert and --key; `quoratectl pki issue DIR --person NAME --role ROLE` makes certificates of this cluster's CA".to_owned()
         }
         (_, 0) => "is `quorated` running there, and may you reach its port?".to_owned(),
         (_, answers) if answers < attempts.len() => {

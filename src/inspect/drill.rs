@@ -449,7 +449,7 @@ fn rule(result: &RuleResult, intent: &Intent) -> Finding {
                 .to_owned()
         }
         Rule::CandidateUp | Rule::CandidateClean => "repair the region, or drill another with --to".to_owned(),
-        // Whoever rehearses wants no switch, least of all one against a rule.
+        // A person who rehearses wants no switch, least of all one against a rule.
         _ => format!("`quoratectl explain {} --to {}` says more", intent.service, intent.to),
     };
     let detail = match result.outcome {

@@ -113,11 +113,18 @@ impl RecordInspection<'_> {
                     format!("answers {found}, with the values that the cluster wrote"),
                 )
             }
-            (Some(found), Some(desired)) => Finding::fail(
-                subject::RECORD,
-                format!("answers {found}, the cluster's state says {desired}"),
-                "find out who changed it; `quoratectl verdict get SERVICE` says what Quorate does about it",
-            ),
+            (Some(found), Some(desired)) => {
+                let is_behind = |service: &ServiceState| {
+                    service.open().is_some() && service.is_ours(self.record, found)
+                };
+                let hint = if self.service.is_some_and(is_behind) {
+                    "the leader has not written it yet, and tries again by itself; `quoratectl switch show SERVICE` says what is left"
+                } else {
+                    "find out who changed it; `quoratectl verdict get SERVICE` says what Quorate does about it"
+                };
+                let detail = format!("answers {found}, the cluster's state says {desired}");
+                Finding::fail(subject::RECORD, detail, hint)
+            }
             // A reading does not tell a missing load balancer from an idle one. The provider's own findings do.
             (None, Some(_)) if !self.record.rtype.is_in_dns() => Finding::fail(
                 subject::RECORD,

@@ -12,7 +12,8 @@ pub fn commands_in(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Splits as a shell does, as far as advice needs it.
-pub fn words_of(command: &str) -> Vec<&str> {
+pub fn words_of(line: &str) -> Vec<&str> {
+    let command = line.split(" > ").next().unwrap_or(line);
     let mut words = vec![];
     for (place, part) in command.split('\'').enumerate() {
         if place % 2 == 1 {

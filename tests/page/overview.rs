@@ -137,6 +137,20 @@ async fn the_sentence_names_the_worst() {
 }
 
 #[tokio::test]
+async fn no_colon_blames_a_region_that_is_up_for_the_worst_service() {
+    let fake = fleet::calm(3);
+    fleet::kill(&fake, |service, region| {
+        (service == "api-1") == (region == EU) && region != "ap-south-1"
+    });
+    let event = Routes::of(&fake).first_event("").await;
+    let sentence = event["summary"]["sentence"].as_str().unwrap();
+    assert!(
+        sentence.starts_with("us-east-1 is down for 2 of 3 services; api-1 has failed over"),
+        "{sentence}"
+    );
+}
+
+#[tokio::test]
 async fn without_a_quorum_own_probes_stand_beside_the_last_verdict() {
     let sentence =
         "This node has no quorum: shop-5 fails this node's probes, 39 services have no verdict.";

@@ -129,7 +129,7 @@ pub(super) fn check_certificate<T>(
         }
         _ if node.is_revoked(identity) => "its certificates are revoked",
         Identity::Person { .. } if is_expired(request) => {
-            "its certificate has expired: `quoratectl pki issue DIR --person NAME` makes a new one"
+            "its certificate has expired: `quoratectl pki issue DIR --person NAME --role ROLE` makes a new one"
         }
         _ => return Ok(()),
     };

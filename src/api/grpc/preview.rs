@@ -528,6 +528,28 @@ impl Plan {
         self.service.answered_placement(found).or_else(part)
     }
 
+    /// What the leader will leave out of new records, if the probes go on as the nodes have just found them.
+    fn leave_out_unfit_servers(&self, placement: &mut Placement, answers: &[NodeAnswer]) {
+        let Some(region) = self.service.config().region(&placement.primary) else {
+            return;
+        };
+        let fails = |place: usize| {
+            let results = inspections(answers).filter_map(|(_, found)| found.probes.get(place));
+            let failures = results.filter(|result| result.failure.is_some());
+            failures.count() * 2 > answers.len()
+        };
+        let probes = self.probes.iter().enumerate();
+        let failing = probes.filter(|(place, (name, _))| *name == region.name && fails(*place));
+        let off = failing.filter_map(|(_, (_, probe))| region.address_of(probe));
+        let mut unfit: BTreeSet<_> = off.collect();
+
+        let with_drained = region.spared(&(&unfit | self.service.drained_servers()));
+        if addresses(region).difference(&with_drained).count() >= region.least_servers() {
+            unfit.extend(with_drained);
+        }
+        placement.set_dropped(&region.name, region.spared(&unfit));
+    }
+
     /// The regions and servers that Quorate adds to the records after it has adopted them.
     fn joins_after_adoption(&self, adopted: &Placement, has_traffic: bool) -> Vec<ServiceChange> {
         let config = self.service.config();
@@ -688,7 +710,8 @@ impl Plan {
             return changes;
         }
         let decided = self.service.placement().cloned();
-        let Some(placement) = decided.or_else(|| self.adopted_placement(&found, answers)) else {
+        let Some(mut placement) = decided.or_else(|| self.adopted_placement(&found, answers))
+        else {
             changes.push(self.not_one_region(&found));
             return changes;
         };
@@ -706,6 +729,9 @@ impl Plan {
         if self.service.placement().is_none() && (self.old_service.is_none() || !found.is_empty()) {
             // A record that is created has no traffic that could move.
             let has_traffic = found.iter().any(|(_, old)| old.is_some());
+            if !has_traffic && self.adopts_parts {
+                self.leave_out_unfit_servers(&mut placement, answers);
+            }
             changes.extend(self.joins_after_adoption(&placement, has_traffic));
         }
         let desired = placement.answers(config);

@@ -52,7 +52,7 @@ pub(super) async fn undrain(
                 || is_preferred && config.policy.failback == Failback::Automatic
             {
                 answer.returning.push(config.name.to_string());
-            } else if is_preferred {
+            } else if is_preferred && !state.is_away_on_purpose(service) {
                 answer.staying_away.push(config.name.to_string());
             }
         }

@@ -128,10 +128,16 @@ fn totals(rows: &[Row]) -> Vec<(&RegionName, Totals)> {
     regions
 }
 
-/// The beginning of the sentence, such as `eu-west-3 is down: `. A colon says that this explains the `worst` services, so each must have such a region.
+/// The beginning of the sentence, such as `eu-west-3 is down: `. A colon says that this explains the `worst` services, so it must hold for each of them.
 fn describe_regions(regions: &[(&RegionName, Totals)], worst: &[Row]) -> Option<String> {
     let mark = |named: &[&RegionName]| {
-        let has_one = |row: &Row| row.regions.iter().any(|cell| named.contains(&&cell.name));
+        let has_one = |row: &Row| {
+            let mut own = row
+                .regions
+                .iter()
+                .filter(|cell| named.contains(&&cell.name));
+            own.any(|cell| cell.health == Health::Down || cell.is_drained)
+        };
         if worst.iter().all(has_one) { ':' } else { ';' }
     };
     let name_all = |has_state: fn(&Totals) -> bool, state: &str| {

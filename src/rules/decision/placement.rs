@@ -93,7 +93,7 @@ impl Placement {
         }
     }
 
-    pub(crate) fn set_dropped(&mut self, region: &RegionName, addresses: BTreeSet<IpAddr>) {
+    pub fn set_dropped(&mut self, region: &RegionName, addresses: BTreeSet<IpAddr>) {
         if addresses.is_empty() {
             self.dropped.remove(region);
         } else {

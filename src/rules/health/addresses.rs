@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use crate::decision::target::TargetName;
 use crate::health::counting::ServiceHealth;
 use crate::model::names::{EndpointId, RegionName};
 use crate::model::service::Region;
@@ -75,6 +76,22 @@ impl ServiceHealth<'_> {
         unproven
             .filter_map(|(probe, _)| region.address_of(probe))
             .collect()
+    }
+
+    /// Whether every failing probe of a target finds its port closed. Somebody has stopped it then: a busy server still listens.
+    pub(crate) fn is_stopped(&self, target: &TargetName) -> bool {
+        let Some(region) = self.service.config().region(&target.region) else {
+            return false;
+        };
+        let probes = self.service.probes(&region.name);
+        let own = probes.filter(|(probe, _)| {
+            target.server.is_none() || region.address_of(probe) == target.server
+        });
+        let mut failing = own
+            .flat_map(|(_, id)| self.counted_runs(*id))
+            .filter(|(_, run)| run.opinion == Opinion::Down)
+            .peekable();
+        failing.peek().is_some() && failing.all(|(_, run)| run.has_found_port_closed())
     }
 
     /// Counts the opinions on a server, also at the sites whose failures count in no verdict.

@@ -109,7 +109,7 @@ impl Version {
         self >= Self::V2
     }
 
-    /// Whether servers that are restarted in turn are told from an overload.
+    /// Whether a restart of servers in turn counts as no overload.
     pub(crate) fn knows_restarts(self) -> bool {
         self >= Self::V2
     }

@@ -112,6 +112,11 @@ pub struct LoggedRun {
 }
 
 impl LoggedRun {
+    /// Whether nothing listened at its last failure. The words are those of `probe/connect.rs`, whose test holds them.
+    pub(crate) fn has_found_port_closed(&self) -> bool {
+        self.reason.contains("cannot connect: connection refused")
+    }
+
     /// What its last observation alone says.
     pub(crate) fn latest(&self) -> Opinion {
         if self.outcome == Outcome::Pass {

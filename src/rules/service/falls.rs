@@ -56,12 +56,11 @@ impl ServiceState {
         }
     }
 
-    /// Notes the targets with traffic whose verdict has just become "down".
-    pub(crate) fn note_deaths(&mut self, version: Version, now: LogTime) {
-        let has_died = |it: &TargetName| self.target_down_since(it) == Some(now) && self.serves(it);
-        for target in self.targets().filter(has_died).collect::<Vec<_>>() {
-            self.note_failure(target, version, now);
-        }
+    /// The targets with traffic whose verdict has just become "down".
+    pub(crate) fn deaths_at(&self, now: LogTime) -> impl Iterator<Item = TargetName> {
+        self.targets().filter(move |target| {
+            self.target_down_since(target) == Some(now) && self.serves(target)
+        })
     }
 
     /// Notes the targets that lose their traffic for their health, by a decision that is about to take effect.
@@ -89,7 +88,8 @@ impl ServiceState {
             // No verdict says when a target became degraded, and one that died without traffic has no fall yet.
             let since = self.target_down_since(&target);
             if since.is_none_or(|since| !self.falls.has_since(&target, since)) {
-                self.note_failure(target.clone(), version, now);
+                let is_collapse = version.knows_restarts() && !self.has_survivor_beside(&target);
+                self.note_failure(target.clone(), is_collapse, now);
             }
             self.falls.note_departure(&target, now);
         }
@@ -108,15 +108,14 @@ impl ServiceState {
         })
     }
 
-    fn note_failure(&mut self, target: TargetName, version: Version, now: LogTime) {
-        let is_total = version.knows_restarts() && !self.has_survivor_beside(&target);
+    pub(crate) fn note_failure(&mut self, target: TargetName, is_collapse: bool, now: LogTime) {
         if let Some(present) = self
             .placement()
             .filter(|_| !self.is_only_observed())
             .cloned()
         {
             self.falls
-                .note_failure(target, &present, is_total, self.onset(), now);
+                .note_failure(target, &present, is_collapse, self.onset(), now);
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeBounds;
 use std::time::Duration;
 
+use crate::decision::target::TargetName;
 use crate::health::endpoints::thresholds;
 use crate::health::observed::EndpointState;
 use crate::log::command::Response;
@@ -83,21 +84,35 @@ impl State {
                 }
             }
         }
-        let notes_falls = self.version.number.places_targets();
         for (name, addresses) in changed_addresses {
             if let Some(service) = self.services.get_mut(&name) {
                 service.health.note_servers(addresses);
-                if notes_falls {
-                    service.note_deaths(self.version.number, self.log_time);
-                }
             }
+            self.note_deaths(&name);
         }
         for (name, region, verdict) in changes {
             if let Some(service) = self.services.get_mut(&name) {
                 service.health.note_region(region, verdict, self.log_time);
-                if notes_falls {
-                    service.note_deaths(self.version.number, self.log_time);
-                }
+            }
+            self.note_deaths(&name);
+        }
+    }
+
+    fn note_deaths(&mut self, name: &ServiceName) {
+        let (version, now) = (self.version.number, self.log_time);
+        let Some(service) = self.services.get(name).filter(|_| version.places_targets()) else {
+            return;
+        };
+        let with_kind = |target: TargetName| {
+            let is_collapse = version.knows_restarts()
+                && !service.has_survivor_beside(&target)
+                && !self.health(service).is_stopped(&target);
+            (target, is_collapse)
+        };
+        let deaths: Vec<_> = service.deaths_at(now).map(with_kind).collect();
+        if let Some(service) = self.services.get_mut(name) {
+            for (target, is_collapse) in deaths {
+                service.note_failure(target, is_collapse, now);
             }
         }
     }

@@ -98,24 +98,17 @@ impl ClusterState {
 
     /// Whether to advise the way home: it is open, and it undoes nothing that a person chose. After a rollout, home has the old release.
     pub fn should_go_home(&self, service: &ServiceState) -> bool {
-        let is_persons = |switch: &Switch| {
-            matches!(
-                switch.cause,
-                Cause::Manual { .. } | Cause::Rollout { .. } | Cause::Outside
-            )
-        };
-        // Either traffic has left home, or a person has sent it on since then.
-        let is_decisive = |switch: &&Switch| {
-            switch.took_effect().is_some()
-                && switch.changes_primary()
-                && (switch.from.as_ref() == service.home() || is_persons(switch))
-        };
-        let was_forced = service.switches().find(is_decisive).is_some_and(|switch| {
+        let was_forced = move_away(service).is_some_and(|switch| {
             switch.cause.departure().is_some() || Sabotage::AlwaysAdviseHome.active()
         });
         was_forced
             && service.away_since().is_some()
             && matches!(self.homecoming(service), Homecoming::Ready(_))
+    }
+
+    /// Whether a person has chosen where the traffic is, and no failure or drain.
+    pub fn is_away_on_purpose(&self, service: &ServiceState) -> bool {
+        move_away(service).is_some_and(is_persons)
     }
 
     /// Home must be as good as for an automatic failback, but a person waits for no `steady` and no window.
@@ -151,4 +144,20 @@ impl ClusterState {
             None => Homecoming::Ready(self.placer(service).placement_on(home, &intent.cause)),
         }
     }
+}
+
+/// The last switch by which traffic has left home, or by which a person has sent it on since then.
+fn move_away(service: &ServiceState) -> Option<&Switch> {
+    service.switches().find(|switch| {
+        switch.took_effect().is_some()
+            && switch.changes_primary()
+            && (switch.from.as_ref() == service.home() || is_persons(switch))
+    })
+}
+
+fn is_persons(switch: &Switch) -> bool {
+    matches!(
+        switch.cause,
+        Cause::Manual { .. } | Cause::Rollout { .. } | Cause::Outside
+    )
 }

@@ -258,11 +258,18 @@ impl ClusterState {
         for region in &service.config().regions {
             // That of the database is a gap of the nodes, because the other probes count without it.
             let listed = service.probes(&region.name).take(region.listed_probes());
-            for (i, (_, id)) in listed.enumerate() {
+            for (i, (probe, id)) in listed.enumerate() {
                 let Some(endpoint) = self.endpoints().get(id) else {
                     continue;
                 };
                 if endpoint.unproven.is_empty() || endpoint.is_proven(&self.electorate().sites()) {
+                    continue;
+                }
+                let spare = self.spare_strangers(service, region);
+                if region
+                    .address_of(probe)
+                    .is_some_and(|server| spare.contains(&server))
+                {
                     continue;
                 }
                 let runs = self

@@ -3,6 +3,7 @@
 //! It knows no causes. A freeze, a provider that is away and a slow nameserver all end here, and the harm of every finding about a
 //! region or a server comes from here. With it come the headline, the severity and exit code 10.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use quorate_rules::{
@@ -53,6 +54,23 @@ impl ClusterState {
                 excess.verdict() == Verdict::Down && self.is_answered(service, &target)
             }),
         }
+    }
+
+    /// The servers that have only ever failed, and that their region does without. They count as any other dead server.
+    pub(crate) fn spare_strangers(
+        &self,
+        service: &ServiceState,
+        region: &Region,
+    ) -> BTreeSet<IpAddr> {
+        let mut spare = self.health(service).unproven_servers(region);
+        if spare.is_empty() || service.verdict(&region.name) != Verdict::Up {
+            return BTreeSet::new();
+        }
+        let dead = self.placer(service).dead_servers(region);
+        spare.retain(|address| {
+            dead.contains(address) && !service.serves(&TargetName::server(&region.name, *address))
+        });
+        spare
     }
 
     /// Whether a nameserver may answer the target now. What resolvers have cached does not count: nobody can change that.

@@ -81,7 +81,7 @@ impl Clients {
         let verdict = explanation.verdict.unwrap_or_default();
         let status = shown(&verdict);
 
-        // Whoever is sent to `explain` reads its conclusion, and then what it says of a switch by hand.
+        // An operator who is sent to `explain` reads its conclusion, and then what it says of a switch by hand.
         let mut read = vec![];
         for text in &status {
             read.push(text.clone());

@@ -73,9 +73,9 @@ pub fn is_legal(settings: &Settings) -> bool {
     let needs_database = ["fence", "lease_last", "unwatched", "database_probe"]
         .iter()
         .any(|key| file.has(key));
-    let begins_with_world = file.has_database() || file.has("jobs");
+    let begins_in_time = !file.has("later") || !file.has_database() && !file.has("jobs");
     !is_misplaced
-        && !(begins_with_world && file.has("later"))
+        && begins_in_time
         && (file.has_database() || !needs_database)
         && service_file::parse(&file.text()).is_ok()
 }

@@ -9,7 +9,7 @@ use super::users::WINDOW_CHECKS;
 use super::writes::holds_late_write;
 use crate::simulation::script::{Fault, Region, Servers};
 
-/// A hold or a fault of the world. It is no excuse: people must be told meanwhile.
+/// A hold or a fault of the world. It is no excuse: a finding must show it meanwhile.
 pub type Hold = &'static str;
 
 /// For so long, a dead server may wait for a switch that is at its first steps.

@@ -3,7 +3,7 @@
 //! They see the world (servers and their access logs, records, the providers' logs, databases, notices) and the answers of the API.
 //! Each check is named after its invariant or subject, such as `9/served`.
 //!
-//! Three of them know no feature: `served`, `quiet` and `told`.
+//! Three of them know no feature: `served`, `quiet` and `truthful`.
 
 mod advice;
 pub mod agreement;
@@ -36,7 +36,7 @@ mod servers;
 mod steady;
 mod steps;
 mod succession;
-mod told;
+mod truthful;
 mod users;
 mod writes;
 
@@ -99,7 +99,7 @@ impl Panel {
             decisions::look,
             served::look,
             quiet::look,
-            told::look,
+            truthful::look,
             placement::look,
             servers::look,
             delivery::look,

@@ -91,7 +91,7 @@ fn judge_drills(case: &Case<'_>, court: &mut Court) {
                 .iter()
                 .find(|stop| stop.node.is_none() && stop.subject != "switch");
             court.judge(
-                "17/told",
+                "17/truthful",
                 case.had_version(call.sent_at.saturating_sub(5_000))
                     .map(|()| stop.is_none()),
                 || format!("it is called protected, and its drill fails: {stop:?}"),

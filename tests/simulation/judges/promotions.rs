@@ -159,7 +159,7 @@ fn judge_dead_databases(case: &Case<'_>, court: &mut Court) {
             unless(is_new, "a probe has never passed")?;
             Ok(case.time_to_see(Servers::NONE)? + (case.file.fall + 1) * DATABASE_INTERVAL)
         };
-        court.owe("17/told", (region.0, case.era()), limit(), || {
+        court.owe("17/truthful", (region.0, case.era()), limit(), || {
             format!("the database of {region} is dead, and the region is not down")
         });
     }

@@ -47,7 +47,10 @@ fn owe_move(
     court: &mut Court,
 ) {
     // Each change of health may need a verdict of its own, and each decision its steps.
-    let decisions = case.file.has("steps").then(|| case.service.switches.len());
+    let decisions = case
+        .file
+        .has("steps")
+        .then_some(case.service.switches.len());
     let subject = (
         route.name(),
         failing.0,

@@ -1,4 +1,4 @@
-//! What the world's clients get. The judges `served`, `quiet` and `told` hold everything else against this.
+//! What the world's clients get. The judges `served`, `quiet` and `truthful` hold everything else against this.
 
 use super::case::{Case, HANDOVER};
 use super::court::Excuse;

@@ -26,9 +26,9 @@ struct Fall {
     left: Option<LogTime>,
     /// It had just got the traffic of another target.
     is_under_load: bool,
-    /// No other target with traffic lived. From version 2 on.
+    /// No other target with traffic lived, and its port was open. From version 2 on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    is_total: bool,
+    is_collapse: bool,
 }
 
 /// The falls of the last hour, the oldest first.
@@ -49,7 +49,7 @@ impl Falls {
         &mut self,
         target: TargetName,
         present: &Placement,
-        is_total: bool,
+        is_collapse: bool,
         onset: Duration,
         now: LogTime,
     ) {
@@ -74,7 +74,7 @@ impl Falls {
             at: now,
             left: None,
             is_under_load,
-            is_total,
+            is_collapse,
         });
     }
 
@@ -129,8 +129,8 @@ impl Falls {
 
     /// A swing needs a target that has recovered without traffic, and has died of it again. Targets that die for good make none.
     ///
-    /// A deploy that restarts servers in turn looks alike. But a restart leaves the others alive, and comes once. So from version 2 on,
-    /// two targets must each have died again, with all that shared their traffic.
+    /// A deploy that restarts servers in turn looks alike. But a restart closes the port, leaves the others alive, or comes once. So from version 2 on,
+    /// two targets must each have collapsed again.
     pub fn swing(&self, memory: Duration, version: Version, now: LogTime) -> Option<Swing<'_>> {
         let recent = || self.0.iter().filter(|it| now <= it.at.after(memory));
         let under_load = || recent().filter(|it| it.is_under_load);
@@ -139,7 +139,7 @@ impl Falls {
                 before.target == fall.target && before.left.is_some() && before.at < fall.at
             })
         };
-        let turns = || under_load().filter(|fall| fall.is_total || !version.knows_restarts());
+        let turns = || under_load().filter(|fall| fall.is_collapse || !version.knows_restarts());
         let follows_other = |fall: &&Fall| {
             turns().any(|other| {
                 other.target.is_apart_from(&fall.target)

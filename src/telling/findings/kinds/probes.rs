@@ -85,14 +85,22 @@ impl FindingKind {
 }
 
 fn degraded(survey: &Survey<'_>, region: &Region) -> Option<Finding> {
-    let why = survey.state.health(survey.service).degradation(region)?;
+    let Survey { state, service, .. } = *survey;
+    let (cause, server) = match state.health(service).degradation(region) {
+        Some(why) => (why.to_string(), why.address),
+        None => {
+            let mut strangers = state.spare_strangers(service, region).into_iter();
+            let server = strangers.find(|address| !service.is_server_drained(*address))?;
+            (format!("{server} has never passed its probe"), Some(server))
+        }
+    };
     let topic = Topic::Degraded {
         service: survey.name.clone(),
         region: region.name.clone(),
     };
-    let is_known = why.address.is_some() && dead_servers(survey, &region.name).is_some();
+    let is_known = server.is_some() && dead_servers(survey, &region.name).is_some();
     let finding = Finding::about(topic, format!("region {} is degraded", region.name));
-    let finding = finding.because(why.to_string());
+    let finding = finding.because(cause);
     Some(if survey.harm_in(&region.name).is_degraded && !is_known {
         finding.with_condition(Condition::Degraded)
     } else {

@@ -269,6 +269,6 @@ fn a_dead_address_that_a_new_file_replaces_counts_until_its_ttl_is_over() {
     world.revive("west", 0..1);
     world.run(600);
 
-    // The nameservers answer the new address in second 52.
-    assert_eq!(world.affected(1).max(world.affected(2)), 52 + 60 - 32);
+    // The new address is written in second 51, and both nameservers answer it in second 53.
+    assert_eq!(world.affected(1).max(world.affected(2)), 53 + 60 - 32);
 }

@@ -1,4 +1,4 @@
-//! Told (invariant 17): what the status says of users agrees with what the world's clients get.
+//! Truthful (invariant 17): what the status says of users agrees with what the world's clients get.
 
 use quorate::proto::v1 as pb;
 
@@ -11,7 +11,7 @@ use crate::simulation::clients::seen::Readiness;
 use crate::simulation::script::{Region, Servers};
 use crate::simulation::world::records::Version;
 
-const CHECK: &str = "17/told";
+const CHECK: &str = "17/truthful";
 
 /// The conditions in which users get a server that fails.
 const FAILING: [&str; 3] = ["down", "dead-server", "degraded"];
