@@ -213,7 +213,11 @@ fn a_spread_ends_so_that_a_dead_region_leaves() {
         cluster.revive(&[0]).kill(&[1]).after(STEADY * 2).play(),
         "failover: eu"
     );
-    assert_eq!(cluster.kill(&[0]).play(), "spread: eu + us");
+    assert_eq!(
+        cluster.revive(&[1]).kill(&[0]).after(STEADY * 4).play(),
+        "failover: us"
+    );
+    assert_eq!(cluster.kill(&[1]).play(), "spread: us + eu");
     assert!(
         cluster
             .state
@@ -221,7 +225,7 @@ fn a_spread_ends_so_that_a_dead_region_leaves() {
             .contains_key(&Topic::Overload("app".parse().unwrap()))
     );
 
-    assert_eq!(cluster.revive(&[1]).play(), "failover: us + eu");
+    assert_eq!(cluster.revive(&[0]).play(), "failover: eu + us");
     assert_eq!(cluster.after(STEADY * 7).play(), "");
-    assert_eq!(cluster.after(STEADY).play(), "leave: us");
+    assert_eq!(cluster.after(STEADY).play(), "leave: eu");
 }
