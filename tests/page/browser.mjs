@@ -23,7 +23,7 @@ const SCENES = {
     once: ['blocks the failover', 'database migration', 'status 503', '3 of 3 sites report it down', 'quoratectl unfreeze', 'switch start', 'for 5 m'],
     copies: 'quoratectl unfreeze checkout-1',
   },
-  switch: { isInReadme: true, once: ['3 services are switching', '3 of 3 sites report it down'] },
+  switch: { isInReadme: true, once: ['3 services send users to a dead region', '3 of 3 sites report it down'] },
   draining: { once: ['new switches', 'every nameserver', 'region list'] },
   'no-quorum': { once: ['no quorum', 'reaches 1 of 3', 'probes of eu-west-3 fail'], never: ['of 3 sites'] },
   blind: { once: ['<b>run</b>'], neverCopies: 'quoratectl service remove api-1' },

@@ -167,6 +167,12 @@ fn is_near(then: &Value, today: &Value) -> bool {
     times.is_some_and(|(then, today)| then.abs_diff(today) < CLOCK_TOLERANCE_MS)
 }
 
+/// The releases cut short the command that starts a watchdog.
+fn with_whole_commands(text: &str) -> String {
+    text.replace("--watchdog …` beside", "--watchdog -- PROGRAM` beside")
+        .replace("…` beside", "--port PORT -- AGENT` beside")
+}
+
 /// Each place at which `today` lacks something of `then`. Objects may have gained keys; lists must have the same items.
 fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
     match (then, today) {
@@ -194,6 +200,9 @@ fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
         }
         // A release called more services protected than were.
         (Value::Null, _) if at.ends_with("/not_protected") => vec![],
+        (Value::String(then), Value::String(today)) if with_whole_commands(then) == *today => {
+            vec![]
+        }
         _ if then == today => vec![],
         _ => vec![format!("{at} is {today}, and was {then}")],
     }
