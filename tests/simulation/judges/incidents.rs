@@ -428,8 +428,10 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
                     .0
                     .push((at..next + error, "it was too short for `fall` or `rise`"));
             } else if witnessed != Some(at) {
+                // Without a witness the verdict dates it, and that waits for the disks.
+                let seen = witnessed.unwrap_or(next);
                 doubts.0.push((
-                    at..witnessed.unwrap_or(next) + error,
+                    at..seen + error + slowness_at(case, seen),
                     "no node could both see and report it",
                 ));
             }
@@ -462,6 +464,15 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
         doubts.0.push((from..case.now, "the probes have changed"));
     }
     doubts
+}
+
+fn slowness_at(case: &Case<'_>, at: u64) -> u64 {
+    let spells = case.world.faults.spells();
+    let present = spells.filter(|(_, time)| time.contains(&at));
+    present
+        .map(|(fault, _)| fault.slowness())
+        .max()
+        .unwrap_or(0)
 }
 
 /// When Quorate cannot see what DNS answers. It may count too much then, but never too little.
