@@ -180,7 +180,10 @@ impl Raft {
             return Some(turn);
         };
         // All voters with longer logs learn of it at once. Each gets the time to store its vote, or they would split the votes.
-        let soon = outranked_at + pace.sync.min(step) * 3 * rank.saturating_sub(1);
+        // Once that has happened, each also gets the time to ask for them: the same candidate may begin every round.
+        let time_to_ask = pace.round_trip * 2 * heard.elections.0.min(1);
+        let spacing = pace.sync.min(step) * 3 + time_to_ask;
+        let soon = outranked_at + spacing * rank.saturating_sub(1);
         let after_own = attempts.stood.map_or(free_at, |(_, at)| at + step);
         Some(turn.min(soon.max(after_own)))
     }

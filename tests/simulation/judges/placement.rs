@@ -133,12 +133,12 @@ fn judge_practice(case: &Case<'_>, court: &mut Court) {
         )?;
         Ok(time + PRACTICE + case.file.max_publication())
     };
-    case.owe_or_show(
-        court,
-        "15/practice-returns",
-        (away.status, case.poll.term),
-        limit(),
-        &["moved"],
-        || format!("the practice has not returned to {home}"),
-    );
+    let (check, subject) = ("15/practice-returns", (away.status, case.poll.term));
+    let what = || format!("the practice has not returned to {home}");
+    // After a failover, a practice may lead to the first region. Traffic that is there needs no finding.
+    if away.to == case.file.servers.first().0.name() {
+        court.owe(check, subject, limit(), what);
+    } else {
+        case.owe_or_show(court, check, subject, limit(), &["moved"], what);
+    }
 }
