@@ -97,6 +97,8 @@ pub fn exit_code_of(verdict: &ServiceVerdict, read: Option<ReadInfo>) -> Exit {
         _ if !without_leader(read).is_empty() => Exit::Undecided,
         _ if findings::harm(&verdict.findings).is_some() => Exit::Down,
         Verdict::Up => Exit::Done,
+        // Somebody has pointed the records elsewhere, and no finding names harm there.
+        Verdict::Down if verdict.drift.is_some() && !verdict.findings.is_empty() => Exit::Undecided,
         Verdict::Down => Exit::Down,
         Verdict::Undecided | Verdict::Unspecified => Exit::Undecided,
     }

@@ -26,6 +26,15 @@ const QUICK_ROUNDS: u32 = 3;
 const REPORT_TIME: Duration = Duration::from_secs(2);
 const PROOF_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How the records differ from one placement, in words.
+enum Drift {
+    None,
+    /// Some have missed a decision of the lost nodes.
+    Behind(String),
+    /// Only a person may overwrite them.
+    Foreign(String),
+}
+
 /// Counts the attempts to adopt one revision of a service.
 #[derive(Default)]
 struct Rounds {
@@ -137,7 +146,7 @@ impl<L: Log> Leader<L> {
         let Some(mut to) = placement else {
             // An operator decides: `switch start --override drift` overwrites the values.
             return self
-                .report_drift(&service, Some(not_one_region(&answers)))
+                .report_drift(&service, Drift::Foreign(not_one_region(&answers)), &answers)
                 .await;
         };
         if let Some(switch) = found.contradicting_switch(&to) {
@@ -147,7 +156,9 @@ impl<L: Log> Leader<L> {
                 switch.epoch,
                 switch.to
             );
-            return self.report_drift(&service, Some(conflict)).await;
+            return self
+                .report_drift(&service, Drift::Foreign(conflict), &answers)
+                .await;
         }
         if found.is_blank() && knows_parts {
             let Some(first) = self.first_placement(&service, to).await else {
@@ -155,7 +166,17 @@ impl<L: Log> Leader<L> {
             };
             to = first;
         }
-        self.report_drift(&service, None).await?;
+        // Once the restore is confirmed, the records that are behind follow by themselves.
+        if service.is_only_observed() && !found.are_all_at(&to) {
+            let behind = format!(
+                "{}; all will answer {to} when the restore is confirmed",
+                describe_answers(&answers)
+            );
+            self.report_drift(&service, Drift::Behind(behind), &answers)
+                .await?;
+        } else {
+            self.report_drift(&service, Drift::None, &[]).await?;
+        }
         if service.placement() == Some(&to) {
             return Ok(());
         }
@@ -286,22 +307,28 @@ impl<L: Log> Leader<L> {
     async fn report_drift(
         &self,
         before: &ServiceState,
-        drift: Option<String>,
+        drift: Drift,
+        found: &[(&Record, Option<&RrSet>)],
     ) -> Result<(), LeadershipLost> {
-        let text = drift.map(|text| clip(&text, TEXT_LIMIT));
-        if before.drift() == text {
+        let service = before.config().name.clone();
+        let is_foreign = matches!(drift, Drift::Foreign(_));
+        let text = match drift {
+            Drift::None => None,
+            Drift::Behind(text) | Drift::Foreign(text) => Some(clip(&text, TEXT_LIMIT)),
+        };
+        let targets = self.found_targets(&service, found.iter().filter_map(|(_, rrset)| *rrset));
+        if before.drift() == text && before.delivery().found_targets().eq(&targets) {
             return Ok(());
         }
-        let service = before.config().name.clone();
         match &text {
             Some(text) => warn!(%service, "drift: {text}"),
             None => info!(%service, "drift resolved: the records are in sync again"),
         }
-        let is_foreign = text.is_some();
         self.propose(Action::Drift {
             service,
             text,
             is_foreign,
+            targets,
         })
         .await
         .map(drop)

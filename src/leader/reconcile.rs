@@ -8,7 +8,8 @@ use super::write::{Interruption, Obstacle, Order, TEXT_LIMIT, corrects_drift};
 use super::{Leader, Log};
 use quorate_providers::{Configured, FenceReading, Grade, Reading};
 use quorate_rules::{
-    Fence, OutsideChange, Record, RecordReport, RrSet, Sabotage, ServiceState, clip,
+    Fence, OutsideChange, Record, RecordReport, RrSet, Sabotage, ServiceName, ServiceState,
+    TargetName, clip,
 };
 
 impl<L: Log> Leader<L> {
@@ -102,6 +103,7 @@ impl<L: Log> Leader<L> {
                             what: text,
                             region: None,
                             is_foreign: false,
+                            targets: self.found_targets(name, &reading.rrset),
                         };
                         return Ok(RecordReport::Changed(change));
                     }
@@ -109,11 +111,31 @@ impl<L: Log> Leader<L> {
             }
             SyncStatus::Drift(what) => what,
         };
-        self.with_service(name, |_, service| {
-            outside_change(service, record, &reading, &what)
+        let (found, targets) = (
+            reading.rrset.as_ref(),
+            self.found_targets(name, &reading.rrset),
+        );
+        self.with_service(name, |_, service| OutsideChange {
+            what: clip(&what, TEXT_LIMIT),
+            region: found.and_then(|found| service.region_set_in(record, found).cloned()),
+            is_foreign: found.is_some_and(|found| !service.is_ours(record, found)),
+            targets,
         })
         .map(RecordReport::Changed)
         .ok_or(Interruption::Superseded)
+    }
+
+    /// Where records that were read send users, as far as the log can say that.
+    pub(super) fn found_targets<'r>(
+        &self,
+        name: &ServiceName,
+        found: impl IntoIterator<Item = &'r RrSet>,
+    ) -> Vec<TargetName> {
+        let targets = self.with_service(name, |state, service| {
+            let is_logged = state.version().number.logs_found_targets();
+            is_logged.then(|| service.targets_in(found))
+        });
+        targets.flatten().unwrap_or_default()
     }
 
     /// A provider of grade C does not refuse a late write. Soon after a switch, the values of another region or set come from one.
@@ -143,21 +165,6 @@ impl<L: Log> Leader<L> {
 
 fn failed(obstacle: Obstacle) -> RecordReport {
     RecordReport::Failed { why: obstacle.text }
-}
-
-fn outside_change(
-    service: &ServiceState,
-    record: &Record,
-    reading: &Reading,
-    what: &str,
-) -> OutsideChange {
-    let found = reading.rrset.as_ref();
-    let region = found.and_then(|found| service.region_set_in(record, found));
-    OutsideChange {
-        what: clip(what, TEXT_LIMIT),
-        region: region.cloned(),
-        is_foreign: found.is_some_and(|found| !service.is_ours(record, found)),
-    }
 }
 
 /// How a provider's record compares with the state.

@@ -1,4 +1,4 @@
-//! A leader hands over if it cannot write or store and another node can, or if another node hears more sites in an outage.
+//! A leader hands over if it cannot write or store and another node can, or if another node hears the sites that it lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
@@ -112,7 +112,7 @@ impl Node {
         }
     }
 
-    /// Hands over whenever this node leads, and misses a site that another node hears and an outage may need. Never returns.
+    /// Hands over whenever this node leads, and misses a site that another node hears and a verdict needs. Never returns.
     pub(super) async fn watch_links(self: Arc<Self>) {
         let own_id = self.raft.id();
         let mut was_best = Instant::now();

@@ -97,6 +97,7 @@ async fn the_exit_code_is_11_with_drift_during_a_switch_and_without_a_leader() {
         service: "app".parse().unwrap(),
         text,
         is_foreign: false,
+        targets: vec![],
     };
     world.fake.apply(drift(Some("it answers us-east-1".into())));
     world.run(&check).await.ends(11);

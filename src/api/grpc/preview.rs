@@ -218,6 +218,8 @@ pub(super) struct Plan {
     consequences: Option<v1::Consequences>,
     /// Whether the cluster's version takes any part of a region for that region.
     adopts_parts: bool,
+    /// Whether a freeze holds the regions and servers that would join.
+    is_frozen: bool,
 }
 
 impl Plan {
@@ -282,7 +284,9 @@ impl Plan {
         let lease_changes = before
             .map(|before| lease_changes::of_revision(before, service.config(), state.log_time()))
             .unwrap_or_default();
+        let is_frozen = after.checks(&service).is_frozen();
         Ok(Self {
+            is_frozen,
             result,
             effect,
             old_service,
@@ -449,7 +453,7 @@ impl Plan {
                 ..change("dropped", Some(record), detail, &hint, true)
             });
         }
-        changes.extend(joining.iter().map(joins));
+        changes.extend(joining.iter().map(|region| self.region_joins(region)));
         if let Some(region) = failback {
             let wait = human_duration(failback_wait(service.config().policy.steady));
             let detail = format!(
@@ -559,7 +563,7 @@ impl Plan {
                 && !adopted.has(name)
                 && !self.effect.joining.contains(name)
             {
-                changes.push(joins(name));
+                changes.push(self.region_joins(name));
             }
             changes.extend(
                 adopted
@@ -574,11 +578,24 @@ impl Plan {
         changes
     }
 
+    fn when_fit(&self) -> &'static str {
+        if self.is_frozen {
+            "it is up and the freeze has ended"
+        } else {
+            "it is up"
+        }
+    }
+
+    fn region_joins(&self, region: &RegionName) -> ServiceChange {
+        let detail = format!("{region} gets traffic too, once {}", self.when_fit());
+        change("join", None, detail, "", true)
+    }
+
     fn server_joins(&self, region: &RegionName, address: IpAddr) -> ServiceChange {
         let when = if self.service.is_server_drained(address) {
             "its drain has ended"
         } else {
-            "it is up"
+            self.when_fit()
         };
         let detail = format!("the server {address} of {region} gets traffic too, once {when}");
         let hint = "to keep it out of DNS, take it out of `values`";
@@ -895,16 +912,6 @@ fn records_to_take_over(before: Option<&ServiceState>, after: &ServiceState) -> 
         records.retain(|record| !old.records.iter().any(|known| known.is_same(record)));
     }
     records
-}
-
-fn joins(region: &RegionName) -> ServiceChange {
-    change(
-        "join",
-        None,
-        format!("{region} gets traffic too, once it is up"),
-        "",
-        true,
-    )
 }
 
 /// A record that is created moves traffic, too, if a wildcard answers for its name until then.

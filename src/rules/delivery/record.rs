@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::evidence::NameserverLine;
 use crate::decision::placement::Placement;
+use crate::decision::target::TargetName;
 use crate::delivery::high_ttl::HighTtl;
 use crate::model::names::{Epoch, LogTime, RegionName};
 use crate::model::record::Record;
@@ -46,6 +47,9 @@ pub struct OutsideChange {
     pub region: Option<RegionName>,
     /// Whether the values are those of no region. Only a person may overwrite them.
     pub is_foreign: bool,
+    /// The regions and servers of the file that users get from it. From version 2 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub targets: Vec<TargetName>,
 }
 
 /// How far a record has come.
@@ -190,7 +194,7 @@ impl RecordDelivery {
 
     pub(crate) fn hold(&mut self, epoch: Epoch, placement: &Placement) {
         self.error = None;
-        self.change = None;
+        let replaced = self.change.take();
         self.fence_ahead = None;
         if self.is_held() {
             return;
@@ -201,6 +205,14 @@ impl RecordDelivery {
         }
         put_first(&mut self.lingering, self.under_way.iter());
         self.under_way.clear();
+        self.let_linger(replaced.as_ref());
+    }
+
+    /// Nameservers go on answering what others wrote until they have the decision that replaces it.
+    pub(crate) fn let_linger(&mut self, change: Option<&OutsideChange>) {
+        let targets = change.iter().flat_map(|change| &change.targets);
+        let regions = targets.filter(|target| target.server.is_none());
+        put_first(&mut self.lingering, regions.map(|target| &target.region));
     }
 
     fn take_answers(&mut self, lines: &[NameserverLine], now: LogTime) {

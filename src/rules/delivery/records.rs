@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::decision::placement::Placement;
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Switch;
+use crate::decision::target::TargetName;
 use crate::delivery::record::{OutsideChange, Progress, RecordDelivery};
 use crate::model::names::{LogTime, RegionName};
 use crate::model::record::Record;
@@ -61,6 +62,7 @@ impl Delivery {
             let same = known.iter().find(|known| known.record().is_same(record));
             let mut delivery = same.cloned().unwrap_or_else(|| RecordDelivery::new(record));
             delivery.begin(record, before.as_ref(), now);
+            delivery.let_linger(self.change.as_ref());
             self.records.push(delivery);
         }
         self.error = None;
@@ -111,6 +113,22 @@ impl Delivery {
     pub fn changes(&self) -> impl Iterator<Item = &OutsideChange> {
         let of_records = self.records.iter().filter_map(RecordDelivery::change);
         self.change.iter().chain(of_records)
+    }
+
+    /// The regions and servers to which others have pointed a record.
+    pub fn found_targets(&self) -> impl Iterator<Item = &TargetName> {
+        self.changes().flat_map(|change| &change.targets)
+    }
+
+    /// Whether users get the [found targets](Self::found_targets) from every record, and so the decision from none.
+    pub fn is_replaced(&self) -> bool {
+        let is_replaced = |record: &RecordDelivery| {
+            record.is_held()
+                && record
+                    .change()
+                    .is_some_and(|change| !change.targets.is_empty())
+        };
+        self.found_targets().next().is_some() && self.records.iter().all(is_replaced)
     }
 
     /// Whether the report about the records as a whole is still there. The first report about a single one replaces it.

@@ -12,6 +12,7 @@ use crate::decision::intervention::Intervention;
 use crate::decision::procedure::StepReport;
 use crate::decision::rollout::RolloutChange;
 use crate::decision::switch::Intent;
+use crate::decision::target::TargetName;
 use crate::delivery::record::RecordReport;
 use crate::log::audit::{Actor, AuditAction, AuditOutcome, MembershipChange};
 use crate::log::holds::Freeze;
@@ -115,6 +116,9 @@ pub enum Action {
         text: Option<String>,
         /// Whether a record has values of no region.
         is_foreign: bool,
+        /// The regions and servers of the file that users get from them. From version 2 on.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        targets: Vec<TargetName>,
     },
     /// Stops automatic switches.
     Freeze {

@@ -114,6 +114,16 @@ impl Version {
         self >= Self::V2
     }
 
+    /// Whether an outage goes on when a node loses sight of it, although another of its probes has just passed.
+    pub(crate) fn keeps_unseen_outages(self) -> bool {
+        self >= Self::V2
+    }
+
+    /// Whether the log says where a record sends users that others have changed.
+    pub fn logs_found_targets(self) -> bool {
+        self >= Self::V2
+    }
+
     /// Whether a node's self-check says that it has no public port.
     pub fn reports_public_ports(self) -> bool {
         self >= Self::V2

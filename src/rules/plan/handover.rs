@@ -1,4 +1,4 @@
-//! To whom a leader hands over if it cannot write a service's records, or does not hear a site that could decide an outage.
+//! To whom a leader hands over if it cannot write a service's records, or does not hear a site that a verdict needs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -66,21 +66,50 @@ impl<'a> Handover<'a> {
         self.best_in_outage(leader, able)
     }
 
-    /// The node that should lead instead of `leader`, because it hears a node that may decide an outage or write its records.
+    /// The node that should lead instead of `leader`, because it hears a node that a verdict or a write needs.
+    ///
+    /// Without an outage, no service may lose by it. Otherwise the new leader would hand back for what it cannot write.
     pub fn better_listener(&self, leader: NodeId) -> Option<NodeId> {
-        let needs_others = |service: &ServiceState| {
+        let mut candidates = self.electorate.better_linked(leader);
+        if candidates.is_empty() || !self.may_hand_over(URGENT_HANDOVER_INTERVAL) {
+            return None;
+        }
+        let is_in_outage = |service: &ServiceState| {
             let doubted = self.doubted_region(service);
             doubted.is_some_and(|region| service.verdict(region) != Verdict::Up)
                 || service.is_leaving_outage() && !self.can_write(leader, service)
         };
-        let candidates = self.electorate.better_linked(leader);
-        if candidates.is_empty()
-            || !self.services.values().any(needs_others)
-            || !self.may_hand_over(URGENT_HANDOVER_INTERVAL)
-        {
-            return None;
+        let lacks_verdict = |service: &ServiceState| {
+            let mut regions = service.active_regions();
+            regions.any(|region| service.verdict(region) == Verdict::Undecided)
+        };
+        if !self.services.values().any(is_in_outage) {
+            let is_needed = self.services.values().any(lacks_verdict);
+            candidates.retain(|node| is_needed && self.writes_all_that(*node, leader));
         }
         self.best_in_outage(leader, candidates.into_iter())
+    }
+
+    /// Whether `node` can write every zone, table and service that `leader` can.
+    fn writes_all_that(&self, node: NodeId, leader: NodeId) -> bool {
+        let zones = |node| {
+            let observations = self.electorate.live_observations(node)?;
+            Some(&observations.self_check.as_ref()?.zones)
+        };
+        let (Some(of_node), Some(of_leader)) = (zones(node), zones(leader)) else {
+            return false;
+        };
+        let mut writable = of_leader.iter().filter(|(_, error)| error.is_none());
+        writable.all(|(zone, _)| of_node.get(zone) == Some(&None))
+            && !self.costs_a_service(node, leader)
+    }
+
+    /// A key may lack the right to single records of a zone.
+    fn costs_a_service(&self, node: NodeId, leader: NodeId) -> bool {
+        self.services.values().any(|service| {
+            self.can_write(leader, service)
+                && matches!(self.write_access(node, service), WriteAccess::Refused(_))
+        })
     }
 
     /// An active region that a site reports down. One that is not up comes first.
@@ -148,17 +177,10 @@ impl<'a> Handover<'a> {
         // While the sites disagree, a node that hears fewer of them would have to hand back.
         let mut services = self.services.values();
         let needs_all_sites = services.any(|it| self.doubted_region(it).is_some());
-        // A key may lack the right to single records of a zone.
-        let costs_a_service = |node| {
-            self.services.values().any(|service| {
-                self.can_write(leader, service)
-                    && matches!(self.write_access(node, service), WriteAccess::Refused(_))
-            })
-        };
         let may_lead = |node: &&NodeId| {
             **node != leader
                 && !(needs_all_sites && self.electorate.better_linked(**node).contains(&leader))
-                && !costs_a_service(**node)
+                && !self.costs_a_service(**node, leader)
         };
         let mut able = vec![];
         let reached =

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::decision::cause::Departure;
 use crate::decision::placement::Placement;
 use crate::decision::switch::Switch;
+use crate::decision::target::TargetName;
 use crate::model::names::RegionName;
 use crate::model::record::{Record, RecordValue, RrSet};
 use crate::model::service::{Region, Service};
@@ -146,6 +147,22 @@ impl ServiceState {
             let mut left_out = self.dropped_in(region).iter();
             left_out.any(|address| current.values.contains(&(*address).into()))
         })
+    }
+
+    /// The regions and servers of the file to which these records send users.
+    pub fn targets_in<'r>(&self, found: impl IntoIterator<Item = &'r RrSet>) -> Vec<TargetName> {
+        let parts = found.into_iter().flat_map(RrSet::parts);
+        let mut targets = BTreeSet::new();
+        for value in parts.flat_map(|part| part.values) {
+            for region in &self.config().regions {
+                if has_value(region, &value) {
+                    let server = value.address();
+                    targets.extend(server.map(|address| TargetName::server(&region.name, address)));
+                    targets.insert(TargetName::region(&region.name));
+                }
+            }
+        }
+        targets.into_iter().collect()
     }
 
     /// Whether the record has a present or a former value of this region alone. A failover away from it would replace the record.

@@ -150,11 +150,13 @@ impl State {
                 service,
                 text,
                 is_foreign,
+                targets,
             } => self.update(service, |state| {
                 let change = text.clone().map(|what| OutsideChange {
                     what,
                     region: None,
                     is_foreign: *is_foreign,
+                    targets: targets.clone(),
                 });
                 state.delivery.set_change(change);
             }),

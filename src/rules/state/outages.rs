@@ -95,7 +95,8 @@ impl State {
             return listener(self, Milestone::Counted(name));
         };
         let electorate = self.health.electorate(self.log_time, self.position.term);
-        self.outages.count(electorate.health_of(service));
+        self.outages
+            .count(electorate.health_of(service), self.version.number);
         listener(self, Milestone::Counted(name));
 
         let keeps_removed = self.version.number.hashes_telling();

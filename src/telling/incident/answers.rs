@@ -6,7 +6,9 @@ use quorate_rules::{
 
 use crate::incident::book::Incidents;
 use crate::incident::caches::{CachedTarget, Caches};
-use crate::incident::exposure::{cached_until, is_published, sends_users_to};
+use crate::incident::exposure::{
+    are_answers_known, cached_until, has_target, is_published, sends_users_to,
+};
 use crate::incident::follow::Follower;
 
 impl Caches {
@@ -30,17 +32,19 @@ impl Caches {
         self.follow_ttl(service, is_published, now);
 
         // After a restore, the records stay as they were until they are read.
-        let Some(placement) = service.placement() else {
+        if !are_answers_known(service) {
             return;
-        };
+        }
         let is_answered = |name: &TargetName| {
-            let mut records = service.delivery().records().iter();
-            let was_answered = || self.is_answered(name);
+            // Before version 2, the log names only the region of a change.
+            let mut changes = service.delivery().changes();
+            let by_decisions = service.placement().is_some_and(|placed| name.is_in(placed))
+                || !is_published && self.is_answered(name)
+                || changes.any(|change| {
+                    change.targets.is_empty() && change.region.as_ref() == Some(&name.region)
+                });
             sends_users_to(service, &name.region, at)
-                && (name.server.is_none()
-                    || name.is_in(placement)
-                    || !is_published && was_answered()
-                    || records.any(|record| record.is_set_to(&name.region)))
+                && (name.server.is_none() || has_target(service, name, by_decisions))
         };
         let answered: Vec<_> = cacheable_targets(service).filter(is_answered).collect();
         self.set_answered(&answered, now);

@@ -2,10 +2,15 @@
 
 use quorate_rules::{
     Clock, ENDLESS, LogTime, NameserverLine, Progress, RecordDelivery, RegionName, Sabotage,
-    ServiceState, Switch, SwitchStatus,
+    ServiceState, Switch, SwitchStatus, TargetName,
 };
 
 use crate::incident::impact::{Impact, Move};
+
+/// Whether there is a decision, or the leader has found values of the file in records that it cannot adopt.
+pub(crate) fn are_answers_known(service: &ServiceState) -> bool {
+    service.placement().is_some() || service.delivery().is_replaced()
+}
 
 /// Whether a nameserver may answer the region now. Where Quorate writes no record, that is taken from the decision.
 pub(crate) fn sends_users_to(service: &ServiceState, region: &RegionName, now: LogTime) -> bool {
@@ -17,10 +22,17 @@ pub(crate) fn sends_users_to(service: &ServiceState, region: &RegionName, now: L
         is_placed
             || !lacks_only_silent(service, record, now) && record.regions().any(|its| its == region)
     };
-    match service.delivery().records() {
+    let by_decisions = match service.delivery().records() {
         [] => is_placed,
         records => records.iter().any(answers_it),
-    }
+    };
+    has_target(service, &TargetName::region(region), by_decisions)
+}
+
+/// Whether a record has a target. `by_decisions` says so for the records that nobody else has changed.
+pub(crate) fn has_target(service: &ServiceState, target: &TargetName, by_decisions: bool) -> bool {
+    let delivery = service.delivery();
+    by_decisions && !delivery.is_replaced() || delivery.found_targets().any(|found| found == target)
 }
 
 /// A nameserver that stays silent sends no user anywhere.
@@ -31,7 +43,7 @@ fn lacks_only_silent(service: &ServiceState, record: &RecordDelivery, now: LogTi
 }
 
 /// Whether no nameserver answers an earlier decision.
-pub(super) fn is_published(service: &ServiceState, now: LogTime) -> bool {
+pub(crate) fn is_published(service: &ServiceState, now: LogTime) -> bool {
     let mut records = service.delivery().records().iter();
     records.all(|record| {
         record.progress() == Progress::Answered || lacks_only_silent(service, record, now)

@@ -10,7 +10,7 @@ use quorate_rules::{
     Placement, Region, RegionName, Sabotage, ServiceState, State, Tally, TargetName, Verdict,
 };
 
-use crate::incident::exposure::sends_users_to;
+use crate::incident::exposure::{are_answers_known, has_target, sends_users_to};
 use crate::state::ClusterState;
 
 /// What fails for the users of one region.
@@ -34,7 +34,7 @@ impl Harm {
 impl ClusterState {
     pub(crate) fn harm_in(&self, service: &ServiceState, region: &Region) -> Harm {
         let name = &region.name;
-        if service.placement().is_none() || !self.is_answered(service, &TargetName::region(name)) {
+        if !are_answers_known(service) || !self.is_answered(service, &TargetName::region(name)) {
             return Harm::default();
         }
         let dead = self.placer(service).dead_servers(region).into_iter();
@@ -83,7 +83,8 @@ impl ClusterState {
             // Cluster version 0 follows only regions.
             _ => {
                 sends_users_to(service, &target.region, self.log_time())
-                    && (target.server.is_none() || service.serves(target))
+                    && (target.server.is_none()
+                        || has_target(service, target, service.serves(target)))
             }
         }
     }

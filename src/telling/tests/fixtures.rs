@@ -369,6 +369,7 @@ impl Cluster {
             what: "it was reset".into(),
             region: Some(region.parse().unwrap()),
             is_foreign: false,
+            targets: vec![],
         };
         self.delivers(name, record, RecordReport::Changed(change));
     }

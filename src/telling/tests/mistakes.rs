@@ -339,6 +339,7 @@ fn drift_is_explained_first_and_with_its_command() {
             service: "app".parse().unwrap(),
             text,
             is_foreign: true,
+            targets: vec![],
         });
         let text = conclusion(&cluster);
         assert!(

@@ -97,6 +97,7 @@ pub fn log() -> Vec<Vec<Action>> {
                 service: name.clone(),
                 text,
                 is_foreign: false,
+                targets: vec![],
             },
             Action::Freeze {
                 service: Some(name.clone()),

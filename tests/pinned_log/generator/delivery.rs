@@ -131,6 +131,7 @@ pub fn change_outside(cluster: &mut Cluster) {
             what: "it was edited".into(),
             region: (!is_foreign).then(|| region.clone()),
             is_foreign,
+            targets: vec![],
         })
     };
     let records = service.config().records.iter().filter(|_| dice.percent(85));

@@ -198,6 +198,7 @@ pub fn send_stray_command(cluster: &mut Cluster) {
             service,
             text,
             is_foreign: dice.percent(50),
+            targets: vec![],
         },
         4 => Action::Delivery {
             service,

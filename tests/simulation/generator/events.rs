@@ -149,6 +149,12 @@ pub const RELATED: &[(&str, &str)] = &[
     ("database_probe", "database-dead APP REGION for LONG"),
 ];
 
+/// They need more time with a working majority than the chaos leaves. A service that has the key gets them as the calm begins.
+pub const AFTER_CHAOS: &[(&str, &str)] = &[
+    ("dns", "name-fails APP 1|2|2"),
+    ("providers", "repeat-write APP"),
+];
+
 /// How a service with `later` begins.
 pub const BEGINNINGS: &[&str] = &[
     "drain-server APP eu2; apply APP -",

@@ -7,7 +7,7 @@
 mod events;
 pub mod services;
 
-use self::events::{BEGINNINGS, LASTING, OF_DATABASES, RELATED, STORIES, TEMPLATES};
+use self::events::{AFTER_CHAOS, BEGINNINGS, LASTING, OF_DATABASES, RELATED, STORIES, TEMPLATES};
 use super::random::Random;
 use super::script::settings::{CLUSTER_KEYS, EDIT_KEYS, POLICY_KEYS, SERVICE_KEYS, find};
 use super::script::{App, Event, Line, Script, Seat, Seconds, Servers, ServiceFile, Settings};
@@ -86,6 +86,11 @@ impl Generator {
             }
         }
         for file in &files {
+            for (_, template) in AFTER_CHAOS.iter().filter(|(key, _)| file.has(key)) {
+                if self.random.one_in(2) {
+                    self.add_parts(chaos, template, file, u64::MAX);
+                }
+            }
             self.add(death - 5_000, &format!("drill {}", file.app));
             self.add(death, &format!("primary-down {}", file.app));
         }

@@ -155,7 +155,9 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
 /// After a restore, an unread record or the backup may show that steps have led elsewhere.
 fn may_miss_promotion(case: &Case<'_>, route: Route<'_>) -> bool {
     let mut routes = case.routes().into_iter();
-    let mut runs = case.world.actions.runs.iter();
+    let fence = route.record.and_then(|(_, record)| record.fence.as_ref());
+    let runs = case.world.actions.runs.iter();
+    let mut runs = runs.filter(|run| fence.is_none_or(|fence| run.epoch >= fence.epoch.0));
     case.world.restored_at.is_some()
         && case.file.has("steps")
         && (routes.any(|other| case.time_to_write(other, false).is_err())

@@ -316,10 +316,10 @@ fn unconfirmed_answers(case: &Case<'_>) -> Vec<(Servers, Range<u64>)> {
                 .map(|version| version.rrset.ttl)
                 .max();
             let expired = seen + u64::from(ttl.unwrap_or(0)) * 1_000;
-            answers.push((
-                decision.before.servers | decision.after.servers,
-                decision.at..expired,
-            ));
+            // A first decision replaces what the record had.
+            let held = record.held_at(decision.at).map(|held| held.traffic.servers);
+            let old = decision.before.servers | held.unwrap_or_default();
+            answers.push((old | decision.after.servers, decision.at..expired));
         }
     }
     answers
@@ -477,11 +477,7 @@ fn slowness_at(case: &Case<'_>, at: u64) -> u64 {
 
 /// When Quorate cannot see what DNS answers. It may count too much then, but never too little.
 fn doubts_of_providers(case: &Case<'_>) -> Doubts {
-    let hides_dns = |fault: &Fault| {
-        let provider = fault.broken_api().or(fault.late_nameservers());
-        provider.is_some_and(|provider| case.file.providers.contains(&provider))
-            || fault.locked_out(case.app).is_some()
-    };
+    let hides_dns = |fault: &Fault| case.hides_dns(fault);
     let versions = case.records().flat_map(|(_, record)| &record.versions);
     let answered = versions.map(|version| u64::from(version.rrset.ttl) * 1_000);
     let files = case.service.files.iter();

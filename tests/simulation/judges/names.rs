@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use crate::simulation::clients::seen::Readiness;
-use crate::simulation::script::{Fault, Region};
+use crate::simulation::script::{Fault, Region, Seat};
 
 /// Each node asks every 10 s, and passes the result on within two more.
 const ROUND: u64 = 12_000;
@@ -61,10 +61,14 @@ impl Names {
             case.service.files.len(),
             name.answered.0,
             case.was_shaken(case.ago(1_000)),
+            case.voters()
+                .filter(|machine| is_hindered(case, machine.seat))
+                .map(|machine| machine.seat.0)
+                .collect::<Vec<_>>(),
         );
         let limit = time_to_find(case).map(|time| time + CONFIRMATION_TIME.min(max_delay));
         if has("wrong-answer") {
-            court.note_kept("names/alarm", era);
+            court.note_kept("names/alarm", &era);
             let lately = Some(case.ago(ROUND + 3_000));
             let is_true = unless(
                 self.unknown_at >= lately,
@@ -86,11 +90,11 @@ impl Names {
                 || "the name is wrong, and the service is called protected".to_owned(),
             );
         } else if is_wrong(max_delay) {
-            court.owe("names/alarm", era, limit, || {
+            court.owe("names/alarm", &era, limit, || {
                 "the name is wrong, and has no finding".to_owned()
             });
         } else if failing == 1 && !has("silent-nameserver") {
-            court.owe("names/alarm", era, limit, || {
+            court.owe("names/alarm", &era, limit, || {
                 "a nameserver fails, and has no finding".to_owned()
             });
         }
@@ -128,7 +132,7 @@ impl Names {
             let limit = super::notices::time_for_lost(case, notice).and_then(|lost| {
                 Ok(lost + time_to_find(case)? + super::agreement::time_to_tell(case)?)
             });
-            court.owe("names/end", (&notice.subject, era), limit, || {
+            court.owe("names/end", (&notice.subject, &era), limit, || {
                 format!("the name is right, and {} stays open", notice.subject)
             });
         }
@@ -160,24 +164,36 @@ fn is_known(case: &Case<'_>) -> Result<(), Excuse> {
         case.seen.read_at < case.ago(API_DELAY),
         "the API does not answer",
     )?;
+    names_region(case)?;
+    case.time_to_log().map(drop)
+}
+
+fn names_region(case: &Case<'_>) -> Result<(), Excuse> {
     unless(
         case.poll.primary.is_none() || case.world.restored_at.is_some() && case.poll.is_frozen,
         "the nodes name no region",
-    )?;
-    case.time_to_log().map(drop)
+    )
+}
+
+fn is_hindered(case: &Case<'_>, seat: Seat) -> bool {
+    let hindrances = [
+        Fault::Blind(seat),
+        Fault::NoControls(seat),
+        Fault::NoDns(seat),
+    ];
+    case.world.faults.any(|fault| hindrances.contains(fault))
 }
 
 /// A node that starts, or sees again, begins to count from zero. A first decision gives the provider time for any region.
 fn time_to_find(case: &Case<'_>) -> Result<u64, Excuse> {
-    is_known(case)?;
+    names_region(case)?;
+    let time = case.time_to_judge()?;
+    // The leader may not hear all of those that can.
+    let may_hear_few = case.world.faults.any(Fault::cuts_links)
+        && case.voters().any(|machine| is_hindered(case, machine.seat));
     unless(
-        case.world.faults.any(|fault| {
-            matches!(
-                fault,
-                Fault::Blind(_) | Fault::NoControls(_) | Fault::NoDns(_)
-            )
-        }),
-        "not every site can see",
+        may_hear_few || !case.has_majority(case.sites() / 2 + 1, |seat| !is_hindered(case, seat)),
+        "too few sites can see",
     )?;
     let max_delay = case.file.settings.time("dns").unwrap_or(0);
     let is_new = case
@@ -186,5 +202,5 @@ fn time_to_find(case: &Case<'_>) -> Result<u64, Excuse> {
         .any(|switch| switch.cause == "adopt");
     let may_linger = case.world.failing_nameservers(case.app) == 0
         && (is_new || case.was_shaken(case.ago(max_delay)));
-    Ok(case.time_to_judge()? + 2 * ROUND + if may_linger { max_delay } else { 0 })
+    Ok(time + 2 * ROUND + if may_linger { max_delay } else { 0 })
 }

@@ -5,6 +5,7 @@ use quorate::proto::v1::Phase;
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use super::scene::Scene;
+use super::users::WINDOW_CHECKS;
 use crate::simulation::clients::seen::Readiness;
 use crate::simulation::script::{Command, Fault, Region};
 use crate::simulation::world::inbox::Notice;
@@ -150,12 +151,14 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
             }
             "region-down" => poll.up.contains(named),
             "blocked" => {
-                poll.up.contains(service.file().servers)
+                // What has failed too often counts as failing until its window has passed.
+                let file = service.file();
+                let window = u64::from(file.has_tolerance) * WINDOW_CHECKS * file.interval;
+                let served = scene.world.records.served(*app);
+                let mut healths = scene.world.deployments[app].during(scene.last(window));
+                poll.up.contains(file.servers)
                     && verdict.blocked_by.is_none()
-                    && !scene.world.deployments[app]
-                        .health()
-                        .troubled
-                        .meets(scene.world.records.served(*app))
+                    && !healths.any(|health| health.troubled.meets(served))
             }
             "overload" => !poll.is_overloaded,
             "drain" if notice.text.contains("server list") => {

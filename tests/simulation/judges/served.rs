@@ -89,9 +89,7 @@ fn owe_alarm(case: &Case<'_>, court: &mut Court) {
 }
 
 fn time_to_alarm(case: &Case<'_>, region: Region, failing: Servers) -> Result<u64, Excuse> {
-    if !case.is_dead(region) {
-        case.had_version(case.now)?;
-    }
+    case.can_name(region)?;
     unless(
         case.had_fault(0, |fault| matches!(fault, Fault::Blind(_)))
             && case.world.inbox.has_alarm(case.app),

@@ -1,5 +1,7 @@
 //! Truthful (invariant 17): what the status says of users agrees with what the world's clients get.
 
+use std::hash::Hash;
+
 use quorate::proto::v1 as pb;
 
 use super::agreement::time_to_tell;
@@ -9,7 +11,7 @@ use super::users::WINDOW_CHECKS;
 use super::writes::holds_late_write;
 use crate::simulation::clients::seen::Readiness;
 use crate::simulation::script::{Region, Servers};
-use crate::simulation::world::records::Version;
+use crate::simulation::world::records::{StoredRecord, Version};
 
 const CHECK: &str = "17/truthful";
 
@@ -36,36 +38,58 @@ fn findings<'a>(case: &Case<'a>) -> impl Iterator<Item = &'a pb::StatusFinding> 
     case.service.verdict.findings.iter()
 }
 
-/// Whether the records hold only what the decisions of this life have put there, or adopted.
-fn knows_records(case: &Case<'_>) -> Result<(), Excuse> {
-    unless(case.poll.primary.is_none(), "the records are not adopted")?;
-    let mut records = case.records();
-    let is_of_others = records.any(|(_, record)| {
-        let mut answers = [0, 1]
-            .into_iter()
-            .filter_map(|server| record.answer(server));
-        let is_unknown = |version: &Version| {
-            let is_own = version.fence.is_some() && version.at >= case.service.born_at;
-            let was_adopted =
-                version.at < case.service.born_at && Some(version.traffic) == case.decided();
-            !is_own && !was_adopted
-        };
-        holds_late_write(record) || answers.any(is_unknown)
-    });
-    unless(is_of_others, "somebody else wrote a record")
+/// Whether a nameserver answers what no decision of this life has put there, or adopted.
+fn is_of_others(case: &Case<'_>, record: &StoredRecord) -> bool {
+    let is_unknown = |version: &Version| {
+        let is_own = version.fence.is_some() && version.at >= case.service.born_at;
+        let was_adopted =
+            version.at < case.service.born_at && Some(version.traffic) == case.decided();
+        !is_own && !was_adopted
+    };
+    let mut answers = [0, 1]
+        .into_iter()
+        .filter_map(|server| record.answer(server));
+    case.poll.primary.is_none() || holds_late_write(record) || answers.any(is_unknown)
+}
+
+fn sees_dns(case: &Case<'_>) -> Result<(), Excuse> {
+    let is_hidden = case.world.faults.any(|fault| case.hides_dns(fault));
+    unless(is_hidden, "Quorate cannot know what DNS answers")
+}
+
+/// How long the leader may need to read what others have put into the records.
+fn time_to_read_others(case: &Case<'_>) -> Result<u64, Excuse> {
+    let mut time = 0;
+    for route in case.routes() {
+        if route
+            .record
+            .is_some_and(|(_, record)| is_of_others(case, record))
+        {
+            case.had_version(case.now)?;
+            sees_dns(case)?;
+            // A write that is refused logs why, but not the values.
+            unless(case.has_finding(&["stuck"]), "somebody else wrote a record")?;
+            time = time.max(case.time_to_write(route, false)? + case.time_to_read(route));
+        }
+    }
+    Ok(time)
+}
+
+/// A deadline about the records begins again with each edit too.
+fn era_of_records(case: &Case<'_>) -> impl Hash {
+    let edits = case.records().map(|(_, record)| record.edits().count());
+    (case.era(), edits.sum::<usize>())
 }
 
 fn judge_harm(case: &Case<'_>, court: &mut Court) {
     let failing = case.failing();
     if !failing.is_empty() && findings(case).all(|finding| finding.harm.is_none()) {
         let limit = || {
-            knows_records(case)?;
-            if !failing.regions().any(|region| case.is_dead(region)) {
-                case.had_version(case.now)?;
-            }
-            case.time_to_see(failing)
+            let named = failing.regions().map(|region| case.can_name(region));
+            named.reduce(Result::or).unwrap_or(Ok(()))?;
+            Ok(time_to_read_others(case)? + case.time_to_see(failing)?)
         };
-        court.owe(CHECK, ("harm", case.era()), limit(), || {
+        court.owe(CHECK, ("harm", era_of_records(case)), limit(), || {
             format!("users get {failing}, which fails, and the status does not say so")
         });
     }
@@ -82,23 +106,19 @@ fn judge_harm(case: &Case<'_>, court: &mut Court) {
             .troubled
             .meets(reachable.regions().map(Region::servers).collect())
     {
-        court.owe(CHECK, ("no harm", case.era()), time_to_calm(case), || {
-            format!("users get {reachable}, which works, but: {}", finding.text)
-        });
+        court.owe(
+            CHECK,
+            ("no harm", era_of_records(case)),
+            time_to_calm(case),
+            || format!("users get {reachable}, which works, but: {}", finding.text),
+        );
     }
 }
 
 fn time_to_calm(case: &Case<'_>) -> Result<u64, Excuse> {
-    knows_records(case)?;
+    time_to_read_others(case)?;
     unless(case.file.has("typo"), "a probe has a mistake")?;
-    unless(
-        case.world.faults.any(|fault| {
-            let provider = fault.broken_api().or(fault.late_nameservers());
-            provider.is_some_and(|provider| case.file.providers.contains(&provider))
-                || fault.locked_out(case.app).is_some()
-        }),
-        "Quorate cannot know what DNS answers",
-    )?;
+    sees_dns(case)?;
     let window = u64::from(case.file.has_tolerance) * WINDOW_CHECKS * case.file.interval;
     let mut writing = 0;
     for route in case.routes() {
@@ -111,8 +131,8 @@ fn judge_move(case: &Case<'_>, court: &mut Court) {
     let says_moved = findings(case).any(|finding| finding.text.starts_with("traffic has moved"));
     let decided = case.decided().unwrap_or_default().servers;
     if says_moved && case.file.asks_nameservers() && !decided.meets(case.answered()) {
-        let limit = knows_records(case).and(case.time_to_log());
-        court.owe(CHECK, ("moved", case.era()), limit, || {
+        let limit = time_to_read_others(case).and_then(|time| Ok(time + case.time_to_log()?));
+        court.owe(CHECK, ("moved", era_of_records(case)), limit, || {
             format!(
                 "the status says that traffic has moved, and all users get {}",
                 case.answered()
@@ -195,11 +215,15 @@ fn judge_simulation(case: &Case<'_>, court: &mut Court) {
         return;
     }
     let history = case.deployment.history.iter();
-    let since = history
+    let died = history
         .rev()
         .take_while(|(_, health)| health.dead.meets(dead))
         .last()
         .map_or(0, |(at, _)| *at);
+    // One outage of a region gets one simulated switch, whichever of its servers are dead.
+    let polls = case.service.polls.iter();
+    let last_not_down = polls.rev().find(|poll| !poll.down.meets(dead));
+    let since = died.min(last_not_down.map_or(0, |poll| poll.asked));
     let is_simulated = |switch: &pb::Switch| switch.status() == pb::SwitchStatus::Simulated;
     if !case.service.switches_since(since).any(is_simulated) {
         let limit = || {

@@ -29,6 +29,21 @@ impl Case<'_> {
         regions.map(|region| self.file.of(region)).collect()
     }
 
+    /// Whether the cluster can know that users get a dead server here. Version 0 knows only dead regions whose probes have all passed.
+    pub fn can_name(&self, region: Region) -> Result<(), Excuse> {
+        if self.is_dead(region) && self.proven.contains(self.file.of(region)) {
+            return Ok(());
+        }
+        self.had_version(self.now)
+    }
+
+    /// Whether a provider, its nameservers or a key keep the leader from seeing what users get.
+    pub fn hides_dns(&self, fault: &Fault) -> bool {
+        let provider = fault.broken_api().or(fault.late_nameservers());
+        provider.is_some_and(|provider| self.file.providers.contains(&provider))
+            || fault.locked_out(self.app).is_some()
+    }
+
     /// The servers that fail more often than the service file allows, and are not dead.
     pub fn grey(&self) -> Servers {
         if !self.file.has_tolerance || self.file.has("need") {

@@ -1,11 +1,15 @@
 //! Invariants 2, 5 and 6: who may write what, and that no late write lasts.
 
+use super::LOOK_INTERVAL;
 use super::case::Case;
 use super::court::{Court, unless};
 use crate::simulation::clock::time_of;
 use crate::simulation::script::{Command, Fault, Provider, Servers};
 use crate::simulation::world::providers::SentWrite;
 use crate::simulation::world::records::StoredRecord;
+
+/// From the creation of a service to the read that shows it, in a calm cluster.
+const FIRST_READ: u64 = 2_000;
 
 /// The writes whose switch the API may not have shown yet.
 #[derive(Default)]
@@ -14,6 +18,16 @@ pub struct Intents(Vec<SentWrite>);
 impl Intents {
     pub fn look(&mut self, case: &Case<'_>, court: &mut Court) {
         self.0.extend(case.writes().cloned());
+        // A new record can be written before any read has shown its service.
+        if case.service.born_at > case.ago(LOOK_INTERVAL) {
+            let is_first = |write: &&SentWrite| {
+                let recent = case.ago(FIRST_READ)..=case.service.born_at;
+                write.app == case.app && write.epoch == 1 && recent.contains(&write.at)
+            };
+            for write in case.world.requests.writes.iter().filter(is_first) {
+                judge_adoption(case, write, court);
+            }
+        }
         for write in self.0.extract_if(.., |write| write.at < case.seen.read_at) {
             let switch = case.service.switches.get(&write.epoch);
             let is_decided = switch.is_some_and(|switch| {
@@ -125,6 +139,9 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
     for write in case.writes() {
         judge_sender(case, write, court);
     }
+    if case.file.is_observed() {
+        return;
+    }
     for route in case.routes() {
         let Some((provider, record)) = route.record.filter(|(_, record)| holds_late_write(record))
         else {
@@ -138,9 +155,10 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
             if provider != Provider::UNCONDITIONAL {
                 return Ok(0);
             }
+            unless(case.poll.primary.is_none(), "the records are not adopted")?;
             unless(
-                case.is_reborn() || case.file.is_observed(),
-                "the write is of an earlier life",
+                case.world.restored_at.is_some() && case.poll.is_frozen,
+                "the restore may not be confirmed",
             )?;
             Ok(case.time_to_log()? + case.time_to_write(route, false)? + case.time_to_read(route))
         };

@@ -13,6 +13,7 @@ use crate::health::outages::spans::{ENDLESS, Spans};
 use crate::health::outages::witnesses::{Streak, Tested, Witnesses};
 use crate::model::names::millis;
 use crate::model::service::Region;
+use crate::model::version::Version;
 use crate::reports::timing::StreakEnd;
 use crate::reports::verdict::Verdict;
 use crate::service::state::ServiceState;
@@ -25,7 +26,7 @@ pub struct Count<'a> {
     pub health: ServiceHealth<'a>,
     pub service: &'a ServiceState,
     pub witnesses: &'a Witnesses,
-
+    pub version: Version,
     pub clock: Clock,
     /// What lies before is final.
     pub from: u64,
@@ -35,7 +36,7 @@ pub struct Count<'a> {
 }
 
 impl Outages {
-    pub(crate) fn count(&mut self, health: ServiceHealth<'_>) {
+    pub(crate) fn count(&mut self, health: ServiceHealth<'_>, version: Version) {
         let ServiceHealth {
             electorate,
             service,
@@ -65,6 +66,7 @@ impl Outages {
             health,
             service,
             witnesses: &self.witnesses,
+            version,
             clock: self.clock,
             from,
             heard: last_heard_from_majority(&self.witnesses, electorate),
@@ -194,6 +196,7 @@ impl Life {
             spare_probes: region.spare_probes(),
             quorum: count.service.config().policy.quorum,
             times,
+            version: count.version,
             alive: &self.alive,
             counted: &self.dead,
             is_still_failing: match verdict {

@@ -11,6 +11,7 @@ use crate::health::outages::spans::{ENDLESS, Spans};
 use crate::health::outages::witnesses::{Streak, Tested, Witness, Witnesses};
 use crate::model::names::{NodeId, Site, millis};
 use crate::model::service::{Policy, Quorum, Region};
+use crate::model::version::Version;
 use crate::reports::opinion::Opinion;
 use crate::reports::timing::StreakEnd;
 use crate::reports::verdict::{Tally, Verdict};
@@ -57,6 +58,7 @@ pub struct TargetReports<'a> {
     pub spare_probes: usize,
     pub quorum: Quorum,
     pub times: ProbeTimes,
+    pub version: Version,
     /// When the verdict showed that it lived, whatever the streaks say.
     pub alive: &'a Spans,
     /// When it was dead by the last count.
@@ -73,6 +75,17 @@ struct Account<'a> {
     watching: Vec<Range<u64>>,
     /// Each with the time in which its endpoint surely failed.
     streaks: Vec<(&'a Streak, Range<u64>)>,
+}
+
+impl Account<'_> {
+    /// Whether the last streak that has ended by then was lost from sight.
+    fn has_lost_sight_by(&self, at: u64) -> bool {
+        let ends = self.streaks.iter().filter_map(|(streak, _)| streak.end);
+        let last = ends
+            .filter(|(_, end)| *end <= at)
+            .max_by_key(|(_, end)| *end);
+        matches!(last, Some((StreakEnd::SightLost, _)))
+    }
 }
 
 /// The probes that fail together at one node.
@@ -209,6 +222,11 @@ impl TargetReports<'_> {
             has_just_passed |= self.has_just_passed(streak, at);
         }
 
+        // The pass of one probe says nothing about another that failed until the node lost sight of it.
+        if self.version.keeps_unseen_outages() && account.has_lost_sight_by(at) {
+            has_just_passed = false;
+        }
+
         if self.are_fatal(&certain) {
             Opinion::Down
         } else if self.are_fatal(&possible) {
@@ -310,6 +328,7 @@ mod tests {
                 fall: 3_500,
                 rise: 5_500,
             },
+            version: Version::NEWEST,
             alive: &Spans::default(),
             counted: &Spans::default(),
             is_still_failing,

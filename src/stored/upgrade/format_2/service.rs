@@ -121,6 +121,7 @@ impl Earlier {
             what,
             region: None,
             is_foreign: self.has_foreign_values,
+            targets: vec![],
         });
         cbor!({ "records" => records, "journey" => journey, "error" => self.stalled, "change" => change })
     }

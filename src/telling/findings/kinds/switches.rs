@@ -15,6 +15,7 @@ use crate::findings::kind::{
     End, FindingKind, Kind, NoticeRules, NoticeTopic, OpenNotice, Urgency,
 };
 use crate::findings::survey::Survey;
+use crate::incident::exposure::is_published;
 use crate::notices::apply::switch_of;
 use crate::state::ClusterState;
 use crate::status::switch::describe_switch;
@@ -272,12 +273,15 @@ fn moved(survey: &Survey<'_>) -> Option<Finding> {
             human_duration(time)
         )
     });
-    // On the way to a third region, users still get the second.
+    // Until the decision is published, users may get a third region, even one that the file no longer has.
     let mut others = service.others().filter(|region| !placement.has(region));
-    let text = if others.any(|region| is_answered(&region)) {
-        format!("traffic has left {left}")
-    } else {
+    let has_arrived = is_published(service, state.log_time())
+        && placement.regions().all(|region| is_answered(&region))
+        && !others.any(|region| is_answered(&region));
+    let text = if has_arrived {
         format!("traffic has moved from {left} to {placement}")
+    } else {
+        format!("traffic has left {left}")
     };
     let finding = survey
         .finding(FindingKind::MOVED, "", text)
