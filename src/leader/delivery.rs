@@ -413,12 +413,16 @@ impl<L: Log> Leader<L> {
             return Ok(());
         }
 
-        // A nameserver can fall back to an old zone. That harms users only while a region is dead.
+        // A nameserver can fall back to an old zone. That harms users only while a region or a server is out.
         // And only the nameservers can show that their high TTL has ended.
         let has_high_ttl = assignment
             .written()
             .any(|record| self.known_high_ttl(assignment.order(record)).is_some());
-        if has_high_ttl || self.service_is(name, ServiceState::has_dead_region) {
+        let has_left_something = |service: &ServiceState| {
+            service.has_dead_region()
+                || service.placement().is_some_and(|it| !it.dropped.is_empty())
+        };
+        if has_high_ttl || self.service_is(name, has_left_something) {
             let answered = assignment
                 .written()
                 .filter(|record| record.progress == Progress::Answered);

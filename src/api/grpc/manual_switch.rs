@@ -6,7 +6,7 @@ use super::errors::status;
 use super::watchdogs::require_version;
 use crate::convert::explained;
 use quorate_proto::v1;
-use quorate_rules::{RegionName, ServiceName, ServiceState, Verdict, WriterObstacle};
+use quorate_rules::{RegionName, ServiceName, ServiceState, Verdict};
 use quorate_telling::ClusterState;
 
 /// What `StartSwitch` would answer.
@@ -58,19 +58,13 @@ pub(super) fn check_start(
     else {
         return Ok(());
     };
-    let is_planned = !is_outage
-        && service
-            .writer()
-            .is_some_and(|writer| service.is_live(writer));
-    match service.obstacle_to_fence(to, state.log_time()) {
-        Some(obstacle) if is_planned || matches!(obstacle, WriterObstacle::Paused { .. }) => {
-            Err(status(
-                Code::FailedPrecondition,
-                "WATCHDOG",
-                obstacle.to_string(),
-                [],
-            ))
-        }
-        _ => Ok(()),
+    match state.obstacle_to_start(service, to, is_outage) {
+        Some(obstacle) => Err(status(
+            Code::FailedPrecondition,
+            "WATCHDOG",
+            obstacle.to_string(),
+            [],
+        )),
+        None => Ok(()),
     }
 }

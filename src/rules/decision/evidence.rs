@@ -10,6 +10,7 @@ use crate::decision::placement::Placement;
 use crate::decision::rules::{Rule, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::model::names::{NodeId, RegionName, Site};
+use crate::model::record::RecordValue;
 use crate::model::seal::Hash;
 use crate::model::shared::Shared;
 use crate::model::tolerance::Recent;
@@ -189,5 +190,11 @@ impl NameserverLine {
     /// Whether it answers something other than what the switch wrote.
     pub fn contradicts(&self) -> bool {
         !self.agrees && !self.is_silent()
+    }
+
+    /// Whether its answer has this value.
+    pub fn has(&self, value: &RecordValue) -> bool {
+        let value = value.to_string();
+        !self.is_silent() && self.answer.split([' ', ',']).any(|word| word == value)
     }
 }

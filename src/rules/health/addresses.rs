@@ -7,6 +7,7 @@ use crate::decision::target::TargetName;
 use crate::health::counting::ServiceHealth;
 use crate::model::names::{EndpointId, RegionName};
 use crate::model::service::Region;
+use crate::model::version::Version;
 use crate::reports::opinion::{LoggedRun, Opinion};
 use crate::reports::region::Parts;
 use crate::reports::verdict::{AddressVerdicts, CurrentVerdict, Tally};
@@ -78,8 +79,25 @@ impl ServiceHealth<'_> {
             .collect()
     }
 
+    /// Whether a target that has just died may have died of its load: its port is open, and all others with traffic fail too.
+    ///
+    /// Targets that die together get their verdicts one after the other. The last probes show that earlier.
+    pub(crate) fn has_collapsed(&self, target: &TargetName) -> bool {
+        let is_failing = |other: TargetName| {
+            let region = self.service.config().region(&other.region);
+            let latest = match region.zip(other.server) {
+                Some((region, address)) => {
+                    self.address_tally_by(region, address, LoggedRun::latest)
+                }
+                None => self.latest_results(&other.region),
+            };
+            latest.down > 0 && latest.down >= latest.up
+        };
+        !self.is_stopped(target) && self.service.survivors_beside(target).all(is_failing)
+    }
+
     /// Whether every failing probe of a target finds its port closed. Somebody has stopped it then: a busy server still listens.
-    pub(crate) fn is_stopped(&self, target: &TargetName) -> bool {
+    fn is_stopped(&self, target: &TargetName) -> bool {
         let Some(region) = self.service.config().region(&target.region) else {
             return false;
         };
@@ -127,7 +145,10 @@ impl ServiceHealth<'_> {
     }
 
     /// Counts every address of a service again.
-    pub(crate) fn count_addresses(&self) -> BTreeMap<RegionName, AddressVerdicts> {
+    pub(crate) fn count_addresses(
+        &self,
+        version: Version,
+    ) -> BTreeMap<RegionName, AddressVerdicts> {
         let after = |before, tally: Tally| {
             CurrentVerdict::after(before, tally.verdict(), self.electorate.now)
         };
@@ -143,10 +164,15 @@ impl ServiceHealth<'_> {
                 );
             }
             if !each.is_empty() {
-                let any = after(
-                    before.map(|it| &it.any),
-                    self.tally_parts(region, |run| run.opinion, Parts::any),
-                );
+                // A server that has never passed is no hope for its region.
+                let strangers = if version.places_every_write() {
+                    self.strangers(region)
+                } else {
+                    BTreeSet::new()
+                };
+                let any = |parts: Parts| parts.any_except(&strangers);
+                let tally = self.tally_parts(region, |run| run.opinion, any);
+                let any = after(before.map(|it| &it.any), tally);
                 verdicts.insert(region.name.clone(), AddressVerdicts { any, each });
             }
         }

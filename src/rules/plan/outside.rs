@@ -4,7 +4,7 @@ use crate::decision::cause::Cause;
 use crate::decision::rules::Rule;
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Intent;
-use crate::model::names::{RegionName, ServiceName};
+use crate::model::names::RegionName;
 use crate::plan::due::Planner;
 use crate::reports::verdict::Verdict;
 use crate::sabotage::Sabotage;
@@ -13,28 +13,17 @@ use crate::sabotage::Sabotage;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LeftToPerson {
     #[error(
-        "{dead} is down, and the record was changed to it again after Quorate had corrected that: find out what changes it, then \
-         run `quoratectl switch start {service} --to {active}`"
+        "{0} is down, and the record was changed to it again after Quorate had corrected that: find out what changes it"
     )]
-    ResetAgain {
-        service: ServiceName,
-        dead: RegionName,
-        active: RegionName,
-    },
+    ResetAgain(RegionName),
     #[error("rule `{rule}` blocks it: {detail}")]
     Blocked { rule: Rule, detail: Sentence },
     #[error("only a part of the service's records was changed")]
     Partial,
     #[error("it is not known whether {0} is up")]
     Undecided(RegionName),
-    #[error(
-        "Quorate does not follow that, because a switch of this service has steps: `quoratectl switch start {service} --to {active}` writes the record again, and `--to {answered}` runs the steps"
-    )]
-    HasSteps {
-        service: ServiceName,
-        active: RegionName,
-        answered: RegionName,
-    },
+    #[error("Quorate does not follow that, because a switch of this service has steps")]
+    HasSteps { answered: RegionName },
     #[error("a switch runs its steps, and writes the record after them")]
     Pending,
 }
@@ -70,8 +59,6 @@ impl<'a> Planner<'a> {
         }
         if service.config().has_steps() {
             return Some(Err(LeftToPerson::HasSteps {
-                service: service.config().name.clone(),
-                active: active.clone(),
                 answered: first.clone(),
             }));
         }
@@ -87,11 +74,7 @@ impl<'a> Planner<'a> {
     fn restoration(&self, dead: &RegionName, active: &RegionName) -> Result<Intent, LeftToPerson> {
         let service = self.service;
         if service.was_restored(dead) || Sabotage::KeepResets.active() {
-            return Err(LeftToPerson::ResetAgain {
-                service: service.config().name.clone(),
-                dead: dead.clone(),
-                active: active.clone(),
-            });
+            return Err(LeftToPerson::ResetAgain(dead.clone()));
         }
         let changed_to = dead.clone();
         let intent = service.next_intent(active, Cause::Restore { changed_to });

@@ -33,8 +33,9 @@ impl Parts {
         parts
     }
 
-    /// Whether the region could serve from some address.
-    pub(crate) fn any(self) -> Opinion {
+    /// Whether the region could serve from some other address than these.
+    pub(crate) fn any_except(mut self, unfit: &BTreeSet<IpAddr>) -> Opinion {
+        self.addresses.retain(|address, _| !unfit.contains(address));
         both(
             self.rest,
             at_least(1, self.addresses.into_values().collect()),

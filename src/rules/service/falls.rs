@@ -97,14 +97,18 @@ impl ServiceState {
 
     /// Whether another target has traffic and lives.
     pub(crate) fn has_survivor_beside(&self, target: &TargetName) -> bool {
+        self.survivors_beside(target).next().is_some()
+    }
+
+    pub(crate) fn survivors_beside(&self, target: &TargetName) -> impl Iterator<Item = TargetName> {
         // A region with servers is as alive as they are.
         let has_own_verdict = |other: &TargetName| {
             other.server.is_some() || self.address_verdicts(&other.region).next().is_none()
         };
-        self.targets().filter(has_own_verdict).any(|other| {
+        self.targets().filter(has_own_verdict).filter(|other| {
             other.is_apart_from(target)
-                && self.serves(&other)
-                && self.target_down_since(&other).is_none()
+                && self.serves(other)
+                && self.target_down_since(other).is_none()
         })
     }
 

@@ -69,7 +69,7 @@ impl State {
         let mut changes = vec![];
         let mut changed_addresses = vec![];
         for (name, service) in self.services.range(names) {
-            let addresses = self.health(service).count_addresses();
+            let addresses = self.health(service).count_addresses(self.version.number);
             if addresses != *service.health.servers() {
                 changed_addresses.push((name.clone(), addresses));
             }
@@ -104,9 +104,8 @@ impl State {
             return;
         };
         let with_kind = |target: TargetName| {
-            let is_collapse = version.knows_restarts()
-                && !service.has_survivor_beside(&target)
-                && !self.health(service).is_stopped(&target);
+            let is_collapse =
+                version.knows_restarts() && self.health(service).has_collapsed(&target);
             (target, is_collapse)
         };
         let deaths: Vec<_> = service.deaths_at(now).map(with_kind).collect();

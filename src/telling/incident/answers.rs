@@ -7,7 +7,7 @@ use quorate_rules::{
 use crate::incident::book::Incidents;
 use crate::incident::caches::{CachedTarget, Caches};
 use crate::incident::exposure::{
-    are_answers_known, cached_until, has_target, is_published, sends_users_to,
+    are_answers_known, cached_until, has_target, is_contradicted_with, is_published, sends_users_to,
 };
 use crate::incident::follow::Follower;
 
@@ -45,6 +45,7 @@ impl Caches {
                 });
             sends_users_to(service, &name.region, at)
                 && (name.server.is_none() || has_target(service, name, by_decisions))
+                || !version.hashes_telling() && is_contradicted_with(service, name)
         };
         let answered: Vec<_> = cacheable_targets(service).filter(is_answered).collect();
         self.set_answered(&answered, now);

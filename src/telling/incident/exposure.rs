@@ -35,6 +35,24 @@ pub(crate) fn has_target(service: &ServiceState, target: &TargetName, by_decisio
     by_decisions && !delivery.is_replaced() || delivery.found_targets().any(|found| found == target)
 }
 
+/// Whether a nameserver answers the target in place of the decision. One can fall back to any earlier zone.
+pub(crate) fn is_contradicted_with(service: &ServiceState, target: &TargetName) -> bool {
+    let Some(region) = service.config().region(&target.region) else {
+        return false;
+    };
+    // Nobody asks the nameservers about a record that others have changed.
+    let records = service.delivery().records().iter();
+    let lines = records
+        .filter(|record| record.change().is_none())
+        .flat_map(RecordDelivery::answers);
+    lines.filter(|line| line.contradicts()).any(|line| {
+        let mut values = region.values.values().flatten();
+        values.any(|value| {
+            (target.server.is_none() || value.address() == target.server) && line.has(value)
+        })
+    })
+}
+
 /// A nameserver that stays silent sends no user anywhere.
 fn lacks_only_silent(service: &ServiceState, record: &RecordDelivery, now: LogTime) -> bool {
     service.is_late(record, now)

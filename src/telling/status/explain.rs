@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_rules::{
     Cause, Departure, Destination, DnsOpinion, Excursion, Intent, LogTime, Placement, Refusal,
-    RegionName, Rule, Sentence, ServiceName, ServiceState, Switch, Verdict, earliest,
-    human_duration, join,
+    RegionName, Rule, Sentence, ServiceName, ServiceState, Switch, Verdict, WriterObstacle,
+    earliest, human_duration, join,
 };
 
 use crate::findings::advice::Advice;
@@ -554,7 +554,11 @@ impl ClusterState {
                     None if service.verdict(to) == Verdict::Down => {
                         format!(" {to} is down too, so a switch there would not help.")
                     }
-                    None => String::new(),
+                    None => self
+                        .obstacle_to_start(service, to, false)
+                        .map_or_else(String::new, |why| {
+                            format!(" A switch by hand would be refused: {why}.")
+                        }),
                 });
             }
         }
@@ -627,6 +631,21 @@ impl ClusterState {
         self.command_for(service, to, false)
     }
 
+    /// Why a person's switch is refused although its rules pass: the watchdogs would hold it. In an outage only a pause does.
+    pub fn obstacle_to_start(
+        &self,
+        service: &ServiceState,
+        to: &RegionName,
+        is_outage: bool,
+    ) -> Option<WriterObstacle> {
+        let is_planned = !is_outage
+            && service
+                .writer()
+                .is_some_and(|writer| service.is_live(writer));
+        let obstacle = service.obstacle_to_fence(to, self.log_time())?;
+        (is_planned || matches!(obstacle, WriterObstacle::Paused { .. })).then_some(obstacle)
+    }
+
     fn command_for(
         &self,
         service: &ServiceState,
@@ -636,7 +655,10 @@ impl ClusterState {
         let plain = service.next_intent(to, by_a_person(is_outage, BTreeSet::new()));
         let is_down =
             service.verdict(to) == Verdict::Down && !service.takes_over_in_part(to, &plain.cause);
-        if is_down || service.would_skip_steps() {
+        if is_down
+            || service.would_skip_steps()
+            || self.obstacle_to_start(service, to, is_outage).is_some()
+        {
             return None;
         }
 

@@ -67,16 +67,25 @@ impl ClusterState {
     /// What others made of the records, and why Quorate leaves it so.
     pub(crate) fn drift(&self, service: &ServiceState) -> Option<String> {
         let drift = service.drift()?;
-        Some(match self.planner(service).answer_outside_change() {
-            Some(Err(why @ LeftToPerson::Blocked { .. })) => {
-                match self.switch_command(service, service.primary()?) {
-                    Some(command) => format!("{drift}; {why}; `{command}` writes the record again"),
-                    None => format!("{drift}; {why}"),
-                }
+        let Some(Err(why)) = self.planner(service).answer_outside_change() else {
+            return Some(drift);
+        };
+        let advice = |to: Option<&RegionName>, effect: &str| {
+            let command = self.switch_command(service, to?)?;
+            Some(format!("; `{command}` {effect}{}", command.risk()))
+        };
+        let rewriting = advice(service.primary(), "writes the record again");
+        let ways = match &why {
+            LeftToPerson::Blocked { .. } | LeftToPerson::ResetAgain(_) => [rewriting, None],
+            LeftToPerson::HasSteps { answered } => {
+                [rewriting, advice(Some(answered), "runs the steps")]
             }
-            Some(Err(why)) => format!("{drift}; {why}"),
-            Some(Ok(_)) | None => drift,
-        })
+            LeftToPerson::Partial | LeftToPerson::Undecided(_) | LeftToPerson::Pending => {
+                [None, None]
+            }
+        };
+        let ways: String = ways.into_iter().flatten().collect();
+        Some(format!("{drift}; {why}{ways}"))
     }
 }
 

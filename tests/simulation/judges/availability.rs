@@ -70,12 +70,18 @@ impl Availability {
         }
         // Version 0 has no such alarm.
         if !is_writing && !is_alarmed && case.has_version().is_ok() {
-            court.owe(
-                "26/alarm",
-                (case.poll.term, writer.wrote_at),
-                self.time_to_alarm(case, primary),
-                || format!("{primary} takes no writes, and no alarm is on"),
-            );
+            let subject = (case.poll.term, writer.wrote_at);
+            // Until a watchdog of the primary has called, Quorate can only say that the service is not protected.
+            if !self.is_watched && case.has_finding(&["not-protected", "no-writes"]) {
+                court.note_kept("26/alarm", subject);
+            } else {
+                court.owe(
+                    "26/alarm",
+                    subject,
+                    Self::time_to_alarm(case, primary),
+                    || format!("{primary} takes no writes, and no alarm is on"),
+                );
+            }
         }
         // No user can write through a region that is dead.
         if is_writing && case.service.verdict.no_writes.is_some() && !case.is_dead(primary) {
@@ -121,8 +127,7 @@ impl Availability {
         }
     }
 
-    fn time_to_alarm(&self, case: &Case<'_>, primary: Region) -> Result<u64, Excuse> {
-        unless(!self.is_watched, "no primary's watchdog has ever called")?;
+    fn time_to_alarm(case: &Case<'_>, primary: Region) -> Result<u64, Excuse> {
         unless(
             !case.file.has("fence") && case.databases().is_open(&name_of(primary)),
             "the watchdog of Quorate 0.2.0 makes no test commit",

@@ -114,6 +114,7 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
                     .is_some_and(|provider| case.file.providers.contains(&provider))
             });
             unless(is_late, "a nameserver is late")?;
+            unless(routes.len() < case.file.providers.len(), "no record exists")?;
             let steps = if case.file.has("steps") {
                 case.time_to_decide()?
             } else {

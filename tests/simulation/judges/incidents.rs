@@ -357,6 +357,7 @@ fn is_witnessed(case: &Case<'_>, at: u64) -> bool {
         let hinders = |fault: &Fault| {
             let mut others = (0..Seat::COUNT).map(Seat);
             fault.slows_log()
+                || matches!(fault, Fault::DiskHangs(_))
                 || *fault == Fault::Pause(seat)
                 || others.any(|other| fault.drops(seat, other) || fault.drops(other, seat))
         };

@@ -81,14 +81,28 @@ fn era_of_records(case: &Case<'_>) -> impl Hash {
     (case.era(), edits.sum::<usize>())
 }
 
+/// How long the leader may need to learn that users get these servers.
+fn time_to_find(case: &Case<'_>, servers: Servers) -> Result<u64, Excuse> {
+    let is_decided = case.decided().is_some_and(|it| it.servers.meets(servers));
+    if is_decided && case.service.verdict.drift.is_none() {
+        return Ok(0);
+    }
+    let named = servers.regions().map(|region| case.can_name(region));
+    named.reduce(Result::or).unwrap_or(Ok(()))?;
+    // A nameserver may fall back to an earlier write after it has answered the decision.
+    let mut time = time_to_read_others(case)?;
+    if case.service.verdict.phase() == pb::Phase::Serving {
+        for route in case.routes() {
+            time = time.max(case.time_to_write(route, false)? + case.time_to_read(route));
+        }
+    }
+    Ok(time)
+}
+
 fn judge_harm(case: &Case<'_>, court: &mut Court) {
     let failing = case.failing();
     if !failing.is_empty() && findings(case).all(|finding| finding.harm.is_none()) {
-        let limit = || {
-            let named = failing.regions().map(|region| case.can_name(region));
-            named.reduce(Result::or).unwrap_or(Ok(()))?;
-            Ok(time_to_read_others(case)? + case.time_to_see(failing)?)
-        };
+        let limit = || Ok(time_to_find(case, failing)? + case.time_to_see(failing)?);
         court.owe(CHECK, ("harm", era_of_records(case)), limit(), || {
             format!("users get {failing}, which fails, and the status does not say so")
         });
@@ -116,15 +130,24 @@ fn judge_harm(case: &Case<'_>, court: &mut Court) {
 }
 
 fn time_to_calm(case: &Case<'_>) -> Result<u64, Excuse> {
-    time_to_read_others(case)?;
     unless(case.file.has("typo"), "a probe has a mistake")?;
-    sees_dns(case)?;
     let window = u64::from(case.file.has_tolerance) * WINDOW_CHECKS * case.file.interval;
+    let time = case.time_to_see(Servers::NONE)? + window;
+    // Where nothing fails, it does not matter what DNS answers. Only an earlier file may have had a dead address.
+    if !case.health.troubled.meets(case.file.servers)
+        && case
+            .possible_files()
+            .all(|file| file.servers == case.file.servers)
+    {
+        return Ok(time);
+    }
+    time_to_read_others(case)?;
+    sees_dns(case)?;
     let mut writing = 0;
     for route in case.routes() {
         writing = writing.max(case.time_to_write(route, false)? + case.time_to_read(route));
     }
-    Ok(case.time_to_see(Servers::NONE)? + window + writing)
+    Ok(time + writing)
 }
 
 fn judge_move(case: &Case<'_>, court: &mut Court) {
