@@ -68,17 +68,20 @@ pub enum StepWait {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StepHold {
     #[error(
-        "the switch to {to} waits for approval: `quoratectl switch approve {service}`, or `quoratectl switch abort {service}`"
+        "the switch to {to} waits for approval: `quoratectl switch approve {service}`{}",
+        or_abort(.service, *.may_abort)
     )]
     Approval {
         service: ServiceName,
         to: RegionName,
+        /// No earlier switch has begun a promotion.
+        may_abort: bool,
     },
     #[error(
         "rule `{}` holds the switch to {to}: {}; {}",
         .result.rule,
         .result.detail,
-        way_on(.service, .to, .result.rule, .successor.as_ref())
+        way_on(.service, .to, .result.rule, .successor.as_ref(), *.may_abort)
     )]
     Rule {
         service: ServiceName,
@@ -86,6 +89,7 @@ pub enum StepHold {
         result: Box<RuleResult>,
         /// Where the switch leads that will replace this one if nothing changes.
         successor: Option<RegionName>,
+        may_abort: bool,
     },
     #[error(
         "step `{step}` has failed: {why}; `quoratectl switch retry {service}` runs it again, and `quoratectl switch skip {service} {step} --reason TEXT` goes on without it"
@@ -136,15 +140,25 @@ fn way_on(
     to: &RegionName,
     rule: Rule,
     successor: Option<&RegionName>,
+    may_abort: bool,
 ) -> String {
     match successor {
         Some(region) => format!("if that lasts, a new switch to {region} replaces it"),
         None if rule.is_gate() => format!(
             "to go on, although that may lose writes, `quoratectl switch start {service} --to {to} --override {rule}`"
         ),
-        None => format!(
+        None if may_abort => format!(
             "it goes on when the rule passes, and `quoratectl switch abort {service}` calls it off"
         ),
+        None => "it goes on when the rule passes".to_owned(),
+    }
+}
+
+fn or_abort(service: &ServiceName, may_abort: bool) -> String {
+    if may_abort {
+        format!(", or `quoratectl switch abort {service}`")
+    } else {
+        String::new()
     }
 }
 

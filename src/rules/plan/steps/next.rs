@@ -151,6 +151,7 @@ impl<'a> Sequencer<'a> {
             Promotion::Ask | Promotion::AlwaysAsk => Some(NextMove::Hold(StepHold::Approval {
                 service: name,
                 to: switch.to.clone(),
+                may_abort: !self.service.is_past_promotion(),
             })),
             Promotion::Automatic { .. } => {
                 let end = self.end_of_promotion_delay(switch, procedure)?;
@@ -181,6 +182,7 @@ impl<'a> Sequencer<'a> {
                     to: switch.to.clone(),
                     result,
                     successor: self.moves().alternative(|_| true).map(|intent| intent.to),
+                    may_abort: !self.service.is_past_promotion(),
                 })
             },
         )
