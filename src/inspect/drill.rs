@@ -239,7 +239,10 @@ impl Rehearsal<'_> {
                 .region(to)
                 .map(|it| it.opinion(opinions, placement.dropped_in(to)));
             let enough_pass = !found.probes.is_empty() && opinion == Some(Opinion::Up);
-            if answer.voter {
+            // As in a verdict, the failures of a blind node do not count against its site.
+            let view = self.state.observations().get(&answer.node);
+            let is_blind = view.is_some_and(|view| view.blind.is_some());
+            if answer.voter && (enough_pass || !is_blind) {
                 *reaching.entry(&answer.site).or_insert(true) &= enough_pass;
             }
             let mut context = String::new();
@@ -250,7 +253,7 @@ impl Rehearsal<'_> {
                     vote.reason
                 );
             }
-            if let Some(view) = self.state.observations().get(&answer.node) {
+            if let Some(view) = view {
                 let age = self.state.log_time().since(view.received_at);
                 context += &format!(", last report {} ago", human_duration(age));
             }

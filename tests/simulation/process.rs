@@ -16,7 +16,8 @@ use super::script::Script;
 /// Makes the test of the worlds play the script on its standard input instead.
 const CHILD: &str = "SIM_CHILD";
 const PROCESSOR_SECONDS: u64 = if cfg!(debug_assertions) { 900 } else { 90 };
-const OUTCOME: &str = "outcome: ";
+/// JSON has no line break, so no text within an outcome can look like its beginning.
+const OUTCOME: &str = "\noutcome: ";
 /// The check that fails if a process ends without an outcome.
 pub const PANIC: &str = "script/panic";
 
@@ -37,7 +38,7 @@ pub fn serve_parent() -> bool {
             .unwrap();
     }
     println!(
-        "\n{OUTCOME}{}",
+        "{OUTCOME}{}",
         serde_json::to_string(&play(&script, is_traced)).unwrap()
     );
     true
