@@ -167,7 +167,7 @@ impl<L: Log> Leader<L> {
             to = first;
         }
         // Once the restore is confirmed, the records that are behind follow by themselves.
-        if service.is_only_observed() && !found.are_all_at(&to) {
+        if service.is_only_observed() && !service.is_answered(&to, &answers) {
             let behind = format!(
                 "{}; all will answer {to} when the restore is confirmed",
                 describe_answers(&answers)

@@ -82,15 +82,6 @@ impl<'a> Found<'a> {
         (last.to != found.primary && fences.max() <= Some(last.epoch)).then_some(last)
     }
 
-    /// Whether each record that was read has the values of this placement.
-    pub fn are_all_at(&self, placement: &Placement) -> bool {
-        self.readings.iter().all(|(record, reading)| {
-            let wanted = placement.answer(self.service.config(), record);
-            wanted.map(|wanted| wanted.values).as_ref()
-                == reading.rrset.as_ref().map(|found| &found.values)
-        })
-    }
-
     /// Whether Quorate will create all records, so that there is no traffic to keep.
     pub fn is_blank(&self) -> bool {
         self.readings

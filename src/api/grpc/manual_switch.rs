@@ -58,7 +58,7 @@ pub(super) fn check_start(
     else {
         return Ok(());
     };
-    match state.obstacle_to_start(service, to, is_outage) {
+    match state.checks(service).obstacle_to_start(to, is_outage) {
         Some(obstacle) => Err(status(
             Code::FailedPrecondition,
             "WATCHDOG",

@@ -119,6 +119,11 @@ impl Version {
         self >= Self::V2
     }
 
+    /// Whether the reports that have expired since the last entry cease to count before an action, and not only after it.
+    pub(crate) fn expires_before_acting(self) -> bool {
+        self >= Self::V2
+    }
+
     /// Whether the log says where a record sends users that others have changed.
     pub fn logs_found_targets(self) -> bool {
         self >= Self::V2

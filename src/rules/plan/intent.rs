@@ -202,6 +202,7 @@ impl Planner<'_> {
         if service.pending().is_some()
             && !is_persons
             && self.due_beside_steps().as_ref() != Some(intent)
+            && self.answer_outside_change() != Some(Ok(intent.clone()))
         {
             return Err(service.refuse_while_pending());
         }

@@ -39,17 +39,17 @@ impl<'a> Planner<'a> {
         let active = service.primary()?;
         let answered = self.regions_set_by_others();
         let first = *answered.first()?;
-        if service.pending().is_some() {
-            return Some(Err(LeftToPerson::Pending));
-        }
-
         let is_dead = |region: &&RegionName| {
             service.verdict(region) == Verdict::Down
                 || !service.dropped_in(region).is_empty()
                 || service.config().region(region).is_none()
         };
         let dead = answered.iter().copied().filter(is_dead);
-        if let Some(dead) = dead.min_by_key(|dead| service.was_restored(dead)) {
+        let dead = dead.min_by_key(|dead| service.was_restored(dead));
+        if service.pending().is_some() && !(dead.is_some() && self.yields_to_dead_servers()) {
+            return Some(Err(LeftToPerson::Pending));
+        }
+        if let Some(dead) = dead {
             return Some(self.restoration(dead, active));
         }
 

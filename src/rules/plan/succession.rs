@@ -5,7 +5,7 @@
 //! | has lost its reason | its withdrawal |
 //! | expects a live primary | a failover |
 //! | waits for consent, or a rule keeps holding it | a change of servers |
-//! | is held in any way, or its steps take long | a change that takes a server out |
+//! | is held in any way, or its steps take long | a change that takes a server out, or undoes a reset to what is dead |
 //! | is held, and would not be decided now | any permitted switch that leaves the primary for a reason |
 //! | is held by a step or a check | such a switch with a more urgent reason |
 //!
@@ -51,13 +51,21 @@ impl Planner<'_> {
             return self.servers_beside_steps();
         }
 
-        let waiting = self.checks.now.since(self.service.pending()?.authorised.at);
-        let is_slow = matches!(next, NextMove::Hold(_)) || waiting >= BRIEF_STEPS;
-        if !is_slow || !self.checks.version.places_every_write() {
+        if !self.yields_to_dead_servers() {
             return None;
         }
         self.servers_beside_steps()
             .filter(|change| self.takes_server_out(change))
+    }
+
+    /// Whether the pending switch takes so long that what is dead must leave the records before it.
+    pub(super) fn yields_to_dead_servers(&self) -> bool {
+        let Some(pending) = self.service.pending() else {
+            return false;
+        };
+        let is_slow = self.checks.now.since(pending.authorised.at) >= BRIEF_STEPS
+            || self.sequencer().step_hold().is_some();
+        is_slow && !self.service.is_fenced() && self.checks.version.places_every_write()
     }
 
     fn takes_server_out(&self, change: &Intent) -> bool {

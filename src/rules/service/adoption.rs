@@ -40,7 +40,8 @@ impl ServiceState {
             .filter(|it| self.is_answered(it, found))
     }
 
-    fn is_answered(&self, placement: &Placement, found: &[(&Record, Option<&RrSet>)]) -> bool {
+    /// Whether each record has the values of this placement, or is still to be created.
+    pub fn is_answered(&self, placement: &Placement, found: &[(&Record, Option<&RrSet>)]) -> bool {
         found.iter().all(|(record, rrset)| match rrset {
             Some(rrset) => placement
                 .answer(self.config(), record)

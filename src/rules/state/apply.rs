@@ -41,6 +41,9 @@ impl State {
         // Reports come every second. The many entries of an outage need not look at every service.
         if matches!(command.action, Action::Reports(_) | Action::Tick) {
             self.pass_deadlines();
+        } else if self.version.number.expires_before_acting() && self.freshness() != before.0 {
+            // An entry that has waited long must not act on the verdicts of before.
+            self.refresh_verdicts();
         }
         let stamp = Stamp {
             at: self.log_time,

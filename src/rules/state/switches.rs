@@ -19,7 +19,7 @@ impl State {
         Ok(intent.epoch)
     }
 
-    /// Makes a request again that a change of servers has displaced.
+    /// Makes a request again that a change of servers, or the correction of a record, has displaced.
     fn repeat_request(&mut self, stamp: Stamp, request: &Intent) -> Result<(), Refusal> {
         let is_persons = request.cause.powers().author == Author::Person;
         if is_persons && self.version.number.places_every_write() {
@@ -44,12 +44,13 @@ impl State {
         let wall = self.wall;
 
         let service = self.service_mut(name)?;
-        let displaced = service
-            .request_to_repeat()
-            .filter(|_| switch.cause.powers().subject == Subject::Servers);
+        let powers = switch.cause.powers();
+        let only_overtakes =
+            powers.subject == Subject::Servers || powers.destination == Destination::Same;
+        let displaced = service.request_to_repeat().filter(|_| only_overtakes);
         service.recent.record(stamp.at, counts_as_flapping);
         // One server more or less ends no plan.
-        if switch.cause.powers().destination != Destination::Adjusted {
+        if powers.destination != Destination::Adjusted {
             let unsent = service.withdraws_unsent(&switch).then(|| service.epoch());
             service.plans.continue_rollout(&switch, unsent);
             service.continue_practice(&switch, wall);

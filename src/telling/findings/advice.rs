@@ -47,23 +47,8 @@ impl Advice {
         let Self::Switch { overrides, .. } = self else {
             return String::new();
         };
-        let mut risks: Vec<_> = overrides.iter().filter_map(|rule| risk_of(*rule)).collect();
-        risks.dedup();
-        if risks.is_empty() {
-            String::new()
-        } else {
-            format!(", which {}", risks.join(", and "))
-        }
-    }
-}
-
-fn risk_of(overridden: Rule) -> Option<&'static str> {
-    match overridden {
-        rule if rule.is_gate() => Some("may lose writes"),
-        Rule::Drift => Some("replaces what others wrote"),
-        Rule::Drained => Some("goes against the drain"),
-        Rule::CandidateUp | Rule::CandidateClean => Some("sends users where probes do not pass"),
-        _ => None,
+        Rule::risk_of_overriding(overrides)
+            .map_or_else(String::new, |risk| format!(", which {risk}"))
     }
 }
 

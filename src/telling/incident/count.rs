@@ -33,6 +33,7 @@ impl Follower<'_> {
         let Some((track, caches)) = book.tracks.get_mut(name).zip(book.caches.get(name)) else {
             return vec![];
         };
+        let forgets_removed = !self.rules.version().number.hashes_telling();
         let mut affected = Spans::default();
         for outages in outages.values() {
             affected.add(&outages.affected);
@@ -54,6 +55,13 @@ impl Follower<'_> {
 
             if service.config().region(region).is_none() {
                 impact.end_by_removal(now);
+                // The rules forget its ledger, so a region that returns must not be counted again.
+                if let Some(waves) = impact.waves.as_mut().filter(|_| forgets_removed) {
+                    waves.since = now.elapsed;
+                }
+            }
+            if forgets_removed {
+                affected.add(&impact.affected_before_count());
             }
             if impact.is_removed {
                 affected.add(&impact.affected.spans());

@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_rules::{
-    ENDLESS, Epoch, LagBound, LogTime, Moment, NameserverLine, Placement, Procedure, Rule, Switch,
-    SwitchStatus, Tally,
+    ENDLESS, Epoch, LagBound, LogTime, Moment, NameserverLine, Placement, Procedure, Rule, Spans,
+    Switch, SwitchStatus, Tally,
 };
 use serde::{Deserialize, Serialize};
 
@@ -218,6 +218,13 @@ impl Impact {
                 waves.spans.end_at(now.elapsed);
             }
         }
+    }
+
+    /// The times that no new count covers, because the region was out of the file after them.
+    pub(crate) fn affected_before_count(&self) -> Spans {
+        let mut spans = self.affected.spans();
+        spans.end_at(self.waves.as_ref().map_or(0, |waves| waves.since));
+        spans
     }
 
     pub(crate) fn add_move(&mut self, switch: &Switch, decided: Moment) {

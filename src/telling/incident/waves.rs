@@ -47,7 +47,7 @@ pub(crate) struct Toll {
 
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Waves {
-    /// Earlier times belong to an earlier incident.
+    /// Earlier times belong to an earlier incident, or to the region before a file removed it.
     pub since: u64,
     pub spans: Spans,
     pub omitted: u32,

@@ -15,7 +15,7 @@ use crate::notices::group::{Group, Member};
 use crate::state::ClusterState;
 use crate::status::failure::cause_of_failure;
 use crate::status::readiness::{Defect, Hindrance};
-use crate::status::service::failover_status;
+use crate::status::service::{failover_status, has_missed_switch};
 
 /// A list takes no further name once it has this length in bytes.
 const NAMES_LIMIT: usize = 60;
@@ -299,6 +299,13 @@ impl ClusterState {
             .map_or("records stuck", |hold| word_hold(&hold))
     }
 
+    fn word_drift(&self, name: &ServiceName) -> &'static str {
+        match self.services().get(name) {
+            Some(service) if has_missed_switch(service) => "records behind the last switch",
+            _ => "records changed outside Quorate",
+        }
+    }
+
     fn clause_of(&self, member: &Member) -> (Rank, String) {
         if let Some(switch) = switch_of(self, &member.topic) {
             let (rank, progress) = match switch.status() {
@@ -338,7 +345,7 @@ impl ClusterState {
             }
             Topic::Blocked(_) => "failover blocked".to_owned(),
             Topic::Stuck(name) => self.word_stuck(name, member.is_over).to_owned(),
-            Topic::Drift(_) => "records changed outside Quorate".to_owned(),
+            Topic::Drift(name) => self.word_drift(name).to_owned(),
             Topic::Rollout(_) => "rollout waits".to_owned(),
             other => other.word().replace('-', " "),
         };

@@ -10,6 +10,7 @@ use quorate_rules::{
 };
 
 use crate::state::ClusterState;
+use crate::status::service::has_missed_switch;
 
 /// For this long, an undecided verdict is taken for the effect of an election.
 const ELECTION_DOUBT: Duration = Duration::from_secs(10);
@@ -223,9 +224,11 @@ impl ClusterState {
         if may_be_answered || is_contradicted {
             return DrainProgress::Moving(self.sequencer(service).stalled());
         }
-        service.drift().map_or(DrainProgress::Clear, |what| {
-            DrainProgress::Held(DrainHold::Drift(what))
-        })
+        match service.drift() {
+            None => DrainProgress::Clear,
+            Some(_) if has_missed_switch(service) => DrainProgress::Held(DrainHold::OnlyObserved),
+            Some(what) => DrainProgress::Held(DrainHold::Drift(what)),
+        }
     }
 
     /// Where an intent leads, or the rule that keeps the region in the records longest.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_rules::{
     Cause, Departure, Destination, DnsOpinion, Excursion, Intent, LogTime, Placement, Refusal,
-    RegionName, Rule, Sentence, ServiceName, ServiceState, Switch, Verdict, WriterObstacle,
-    earliest, human_duration, join,
+    RegionName, Rule, Sentence, ServiceName, ServiceState, Switch, Verdict, earliest,
+    human_duration, join,
 };
 
 use crate::findings::advice::Advice;
@@ -17,6 +17,7 @@ use crate::status::forecast::{
     RuleForecast, all_pass_at, blocked_by, failing_probes, forecast_rule, forecast_rules,
     intent_to_explain,
 };
+use crate::status::service::drift_origin;
 
 /// The answer to "why does it not switch?".
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -126,10 +127,10 @@ impl ClusterState {
         if let Some(drift) = self.drift(service) {
             // This comes first: the active region's health says nothing while DNS answers something else.
             let advice = self.overwrite_advice(service).unwrap_or_default();
-            explanation.conclusion.insert_str(
-                0,
-                &format!("The record was changed outside Quorate: {drift}.{advice} "),
-            );
+            let origin = drift_origin(service);
+            explanation
+                .conclusion
+                .insert_str(0, &format!("The record {origin}: {drift}.{advice} "));
         }
         if let (None, Some(why)) = (service.open(), self.sequencer(service).stalled()) {
             let warning = if service.error().is_some() {
@@ -172,7 +173,7 @@ impl ClusterState {
             return None;
         }
 
-        let intent = service.next_intent(to, by_a_person(is_outage, BTreeSet::new()));
+        let intent = service.next_intent(to, Cause::by_a_person(is_outage, BTreeSet::new()));
         let refusal = self.check_intent(self.present_stamp(), &intent).err();
         let command = self.command_for(service, to, is_outage);
         let (blocked_by, conclusion) = match &refusal {
@@ -277,7 +278,7 @@ impl ClusterState {
         };
         let drift = self
             .drift(service)
-            .map(|it| format!(" The record was changed outside Quorate: {it}."))
+            .map(|it| format!(" The record {}: {it}.", drift_origin(service)))
             .unwrap_or_default();
         format!(
             "Epoch {epoch} goes to {to} after its steps: {next}. Until then traffic stays in {active}{health}.{lease}{drift}"
@@ -297,7 +298,8 @@ impl ClusterState {
                 ""
             };
             // Without a primary, no gate has a lag to measure.
-            let intent = service.next_intent(service.home()?, by_a_person(false, BTreeSet::new()));
+            let intent =
+                service.next_intent(service.home()?, Cause::by_a_person(false, BTreeSet::new()));
             let rules = self
                 .check_rules(&intent)
                 .into_iter()
@@ -399,7 +401,8 @@ impl ClusterState {
     /// Whether a person's switch to the primary would choose other servers than the records have.
     fn would_person_change_servers(&self, service: &ServiceState) -> bool {
         service.placement().is_some_and(|present| {
-            let intent = service.next_intent(&present.primary, by_a_person(false, BTreeSet::new()));
+            let intent =
+                service.next_intent(&present.primary, Cause::by_a_person(false, BTreeSet::new()));
             !service.config().observe_only
                 && self
                     .planner(service)
@@ -555,7 +558,8 @@ impl ClusterState {
                         format!(" {to} is down too, so a switch there would not help.")
                     }
                     None => self
-                        .obstacle_to_start(service, to, false)
+                        .checks(service)
+                        .obstacle_to_start(to, false)
                         .map_or_else(String::new, |why| {
                             format!(" A switch by hand would be refused: {why}.")
                         }),
@@ -631,48 +635,17 @@ impl ClusterState {
         self.command_for(service, to, false)
     }
 
-    /// Why a person's switch is refused although its rules pass: the watchdogs would hold it. In an outage only a pause does.
-    pub fn obstacle_to_start(
-        &self,
-        service: &ServiceState,
-        to: &RegionName,
-        is_outage: bool,
-    ) -> Option<WriterObstacle> {
-        let is_planned = !is_outage
-            && service
-                .writer()
-                .is_some_and(|writer| service.is_live(writer));
-        let obstacle = service.obstacle_to_fence(to, self.log_time())?;
-        (is_planned || matches!(obstacle, WriterObstacle::Paused { .. })).then_some(obstacle)
-    }
-
     fn command_for(
         &self,
         service: &ServiceState,
         to: &RegionName,
         is_outage: bool,
     ) -> Option<Advice> {
-        let plain = service.next_intent(to, by_a_person(is_outage, BTreeSet::new()));
-        let is_down =
-            service.verdict(to) == Verdict::Down && !service.takes_over_in_part(to, &plain.cause);
-        if is_down
-            || service.would_skip_steps()
-            || self.obstacle_to_start(service, to, is_outage).is_some()
-        {
-            return None;
-        }
-
-        let blocking = self
-            .check_rules(&plain)
-            .into_iter()
-            .filter(|result| !result.permits());
-        let mut overrides: Vec<_> = blocking.map(|result| result.rule).collect();
-        overrides.dedup();
-        let cause = by_a_person(is_outage, overrides.iter().copied().collect());
+        let overrides = self.checks(service).overrides_for(to, is_outage)?;
+        let cause = Cause::by_a_person(is_outage, overrides.iter().copied().collect());
         let forced = Intent {
             epoch: service.next_epoch(&cause),
-            cause,
-            ..plain
+            ..service.next_intent(to, cause)
         };
         self.check_intent(self.present_stamp(), &forced).ok()?;
         Some(Advice::Switch {
@@ -681,14 +654,5 @@ impl ClusterState {
             is_outage,
             overrides,
         })
-    }
-}
-
-fn by_a_person(is_outage: bool, overrides: BTreeSet<Rule>) -> Cause {
-    Cause::Manual {
-        by: String::new(),
-        reason: String::new(),
-        overrides,
-        is_outage,
     }
 }

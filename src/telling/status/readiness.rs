@@ -13,6 +13,7 @@ use quorate_rules::{
 use crate::findings::advice::Advice;
 use crate::state::ClusterState;
 use crate::status::pointer::Pointer;
+use crate::status::service::has_missed_switch;
 use crate::status::step_defects::StepDefect;
 use crate::status::survivors::{Gap, Risk};
 
@@ -241,7 +242,7 @@ impl ClusterState {
                 .filter(|region| service.verdict(region) == Verdict::Up)
                 .and_then(|region| self.switch_command(service, region));
             defects.push(Defect::FenceAhead { command });
-        } else if service.has_drift() {
+        } else if service.has_drift() && !has_missed_switch(service) {
             defects.push(Defect::Drift);
         } else if self
             .sequencer(service)

@@ -10,6 +10,20 @@ use crate::status::forecast::{blocked_by, forecast_rules, intent_to_explain};
 use crate::status::readiness::Readiness;
 use crate::status::users::excesses;
 
+/// Whether a drift is nobody's doing: the lost nodes had not yet written their last switch everywhere.
+pub(crate) fn has_missed_switch(service: &ServiceState) -> bool {
+    service.is_unconfirmed() && !service.has_foreign_values()
+}
+
+/// How a record came to its drift, as the predicate of a sentence.
+pub(crate) fn drift_origin(service: &ServiceState) -> &'static str {
+    if has_missed_switch(service) {
+        "has missed the last switch"
+    } else {
+        "was changed outside Quorate"
+    }
+}
+
 /// How a service is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceStatus {

@@ -229,3 +229,17 @@ fn a_spread_ends_so_that_a_dead_region_leaves() {
     assert_eq!(cluster.after(STEADY * 7).play(), "");
     assert_eq!(cluster.after(STEADY).play(), "leave: eu");
 }
+
+#[test]
+fn a_proposal_that_outlives_its_reports_moves_no_server() {
+    let mut cluster = Cluster::at_rest(servers(Some(1)));
+    cluster.kill(&[0]).play();
+    cluster.revive(&[0]).after(STEADY * 2);
+    let [intent] = cluster.state.due().try_into().unwrap();
+
+    cluster.now += 60_000;
+    let response = cluster.apply(Action::Authorise(intent));
+    assert!(matches!(response, Response::Refused(_)), "{response:?}");
+    let dropped = cluster.service("app").dropped_in(&region("eu"));
+    assert_eq!(Vec::from_iter(dropped), [&address(0)]);
+}

@@ -8,7 +8,7 @@ use crate::decision::rules::{Rule, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::model::action::ActionCall;
 use crate::model::names::{RegionName, ServiceName, StepName};
-use crate::model::text::human_duration;
+use crate::model::text::{human_duration, join};
 use crate::plan::steps::commits::NoWrites;
 use crate::service::watchdogs::clearance::WriterObstacle;
 
@@ -81,7 +81,7 @@ pub enum StepHold {
         "rule `{}` holds the switch to {to}: {}; {}",
         .result.rule,
         .result.detail,
-        way_on(.service, .to, .result.rule, .successor.as_ref(), *.may_abort)
+        way_on(.service, .to, .successor.as_ref(), .overrides, *.may_abort)
     )]
     Rule {
         service: ServiceName,
@@ -89,6 +89,8 @@ pub enum StepHold {
         result: Box<RuleResult>,
         /// Where the switch leads that will replace this one if nothing changes.
         successor: Option<RegionName>,
+        /// What a person could override to go on. Empty unless a gate holds the switch: only that asks for their judgement.
+        overrides: Vec<Rule>,
         may_abort: bool,
     },
     #[error(
@@ -134,23 +136,24 @@ impl StepHold {
     }
 }
 
-/// Nobody should override a rule while a switch that needs no override is coming. Only a gate asks for a person's judgement.
+/// Nobody should override a rule while a switch that needs no override is coming.
 fn way_on(
     service: &ServiceName,
     to: &RegionName,
-    rule: Rule,
     successor: Option<&RegionName>,
+    overrides: &[Rule],
     may_abort: bool,
 ) -> String {
-    match successor {
-        Some(region) => format!("if that lasts, a new switch to {region} replaces it"),
-        None if rule.is_gate() => format!(
-            "to go on, although that may lose writes, `quoratectl switch start {service} --to {to} --override {rule}`"
+    match (successor, Rule::risk_of_overriding(overrides)) {
+        (Some(region), _) => format!("if that lasts, a new switch to {region} replaces it"),
+        (None, Some(risk)) => format!(
+            "to go on, although that {risk}, `quoratectl switch start {service} --to {to} --override {}`",
+            join(overrides, " --override ")
         ),
-        None if may_abort => format!(
+        (None, None) if may_abort => format!(
             "it goes on when the rule passes, and `quoratectl switch abort {service}` calls it off"
         ),
-        None => "it goes on when the rule passes".to_owned(),
+        (None, None) => "it goes on when the rule passes".to_owned(),
     }
 }
 

@@ -177,11 +177,14 @@ impl<'a> Sequencer<'a> {
             if is_about_reports && self.checks.now.since(ready_since) < ELECTION_DOUBT {
                 NextMove::Wait(StepWait::Rule(result))
             } else {
+                let overrides = self.checks.overrides_for(&switch.to, false);
+                let overrides = overrides.filter(|_| result.rule.is_gate());
                 NextMove::Hold(StepHold::Rule {
                     service: self.service.config().name.clone(),
                     to: switch.to.clone(),
                     result,
                     successor: self.moves().alternative(|_| true).map(|intent| intent.to),
+                    overrides: overrides.unwrap_or_default(),
                     may_abort: !self.service.is_past_promotion(),
                 })
             },

@@ -13,6 +13,7 @@ use crate::findings::kind::{
 };
 use crate::findings::survey::Survey;
 use crate::status::pointer::Pointer;
+use crate::status::service::drift_origin;
 
 pub(super) const KINDS: &[FindingKind] = &[
     FindingKind::STUCK,
@@ -99,7 +100,7 @@ fn drift(survey: &Survey<'_>) -> Option<Finding> {
     let change = survey.status.drift.clone()?;
     let finding = Finding::about(
         Topic::Drift(survey.name.clone()),
-        "the record was changed outside Quorate",
+        format!("the record {}", drift_origin(survey.service)),
     );
     Some(
         finding
