@@ -51,7 +51,7 @@ impl Clients {
         };
         {
             let mut seen = self.seen.borrow_mut();
-            if let Some(command) = command {
+            if let Some(command) = command.clone() {
                 advice.call = Some(seen.calls.len());
                 seen.calls.push(Call {
                     command,
@@ -68,6 +68,12 @@ impl Clients {
                 new_node: 0,
             };
             self.carry_out(order).await;
+
+            // Advice from `explain` can lead on while the status stays as it is.
+            let again = within(3_000, self.read_advice(app)).await;
+            if again.is_ok_and(|(_, next)| next != command) {
+                self.seen.borrow_mut().news.push(News::AdviceGone(app));
+            }
         }
     }
 
@@ -95,8 +101,11 @@ impl Clients {
                 to: to.unwrap_or_default(),
                 ..request
             };
-            let manual = client.explain(request).await?.into_inner().manual_switch;
-            read.extend(manual.map(|manual| manual.conclusion));
+            let second = client.explain(request).await?.into_inner();
+            // With an active region, this would answer a question that the operator no longer has.
+            if second.verdict.unwrap_or_default().active_region.is_none() {
+                read.extend(second.manual_switch.map(|manual| manual.conclusion));
+            }
         }
 
         let mut advised = read.iter().flat_map(|text| commands_in(text));

@@ -107,6 +107,8 @@ pub enum News {
     Members(pb::ListMembersResponse),
     Lease(Lease),
     Advice(super::adviser::Advice),
+    /// The operator has read again after following advice, and that advice is gone.
+    AdviceGone(App),
     /// The looks at one node, until its outputs agreed or the person gave up.
     Outputs(Vec<super::outputs::Outputs>),
     Export(Vec<u8>),

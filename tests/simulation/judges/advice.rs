@@ -49,19 +49,21 @@ impl Grammar {
     }
 }
 
-/// The advice that the operator has typed last, until the status changes.
+/// The advice that the operator has typed last, until the status or the advice changes.
 #[derive(Default)]
 pub struct Effects(Option<Advice>);
 
 impl Effects {
     pub fn look(&mut self, case: &Case<'_>, court: &mut Court) {
         for news in &case.seen.news {
-            if let News::Advice(advice) = news
-                && advice.app == case.app
-                && let Some(call) = advice.call
-            {
-                judge_harm(case, advice, &case.seen.calls[call].command, court);
-                self.0 = Some(advice.clone());
+            match news {
+                News::Advice(advice) if advice.app == case.app => {
+                    let Some(call) = advice.call else { continue };
+                    judge_harm(case, advice, &case.seen.calls[call].command, court);
+                    self.0 = Some(advice.clone());
+                }
+                News::AdviceGone(app) if *app == case.app => self.0 = None,
+                _ => {}
             }
         }
         let status = shown(&case.service.verdict);

@@ -294,7 +294,11 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
             _ if notice.is_about_names() => false,
             "region-down" | "overload" | "frozen" | "no-writes" | "stuck" | "not-protected"
             | "high-ttl" => findings.iter().all(|finding| finding.key != *key),
-            "blocked" => case.poll.primary.is_some() && !findings.iter().any(is_harmful),
+            "blocked" => {
+                case.poll.primary.is_some()
+                    && !findings.iter().any(is_harmful)
+                    && !case.has_finding(&["no-verdict"])
+            }
             _ => false,
         };
         // `notices/ends` has those that lost nodes have left open.

@@ -144,6 +144,19 @@ impl<'a> Case<'a> {
         })
     }
 
+    /// Whether it is a person's switch that has given way to a change of servers, and goes on behind that.
+    pub fn is_repetition(&self, decision: &Decision<'_>) -> bool {
+        let mut earlier = self.service.switches.range(..decision.switch.epoch).rev();
+        let (Some((_, overtaking)), Some((_, first))) = (earlier.next(), earlier.next()) else {
+            return false;
+        };
+        decision.cause == "manual"
+            && first.cause == "manual"
+            && first.without_effect
+            && first.to == decision.switch.to
+            && overtaking.authorised_at == decision.switch.authorised_at
+    }
+
     pub fn writes(&self) -> impl Iterator<Item = &'a SentWrite> {
         self.scene
             .writes

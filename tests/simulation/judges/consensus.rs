@@ -128,17 +128,21 @@ fn judge_removals(scene: &Scene<'_>, court: &mut Court) {
         let Command::RemoveMember(removed) = call.command else {
             continue;
         };
-        let was_off = |seat: &Seat| {
+        let lasted = |fault: Fault| {
             let faults = &scene.world.faults;
-            faults.lasted(call.sent_at..scene.now, |fault| {
-                *fault == Fault::PowerOff(*seat)
-            })
+            faults.lasted(call.sent_at..scene.now, |own| *own == fault)
         };
-        let seats = scene.voters().map(|machine| machine.seat);
-        let staying: Vec<_> = seats.filter(|seat| *seat != removed).collect();
-        let running = staying.iter().filter(|seat| !was_off(seat)).count();
+        let was_on = |seat: &Seat| !lasted(Fault::PowerOff(*seat));
+        let seats = || scene.voters().map(|machine| machine.seat);
+        let staying: Vec<_> = seats().filter(|seat| *seat != removed).collect();
+        let running = staying.iter().filter(|seat| was_on(seat)).count();
+
+        // Without a majority that can store, nothing is answered, and nothing begins.
+        let storing = seats().filter(|seat| was_on(seat) && !lasted(Fault::DiskHangs(*seat)));
         let is_unknown = matches!(&call.answer, Some((_, Err(status))) if status.code() == Code::DeadlineExceeded);
-        let is_safe = call.accepted().is_none() && !is_unknown || running * 2 > staying.len();
+        let may_have_begun =
+            call.accepted().is_some() || is_unknown && storing.count() * 2 > seats().count();
+        let is_safe = !may_have_begun || running * 2 > staying.len();
         court.require("28/removal", is_safe, || {
             format!("{running} of {} voters run after it", staying.len())
         });

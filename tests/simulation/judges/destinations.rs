@@ -14,6 +14,10 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     if is_overridden || ["adopt", "outside", "revise"].contains(&decision.cause) {
         return;
     }
+    // It was judged at its first epoch, and the rules are asked again before its fence.
+    if case.is_repetition(decision) {
+        return;
+    }
     let summary = &decision.switch.summary;
     let is_known = case.has_same_file(since);
     let is_in_file = decision

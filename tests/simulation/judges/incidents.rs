@@ -340,8 +340,8 @@ fn logged_by(case: &Case<'_>, then: u64) -> Option<u64> {
     None
 }
 
-/// Whether some node probed from then on for long enough, and kept its power until it could report.
-fn is_witnessed(case: &Case<'_>, at: u64) -> bool {
+/// Whether some node probed this server from then on for long enough, and kept its power until it could report.
+fn is_witnessed(case: &Case<'_>, server: Servers, at: u64) -> bool {
     let faults = &case.world.faults;
     let noticed = at + time_to_notice(case);
     let spares = |until: u64, is_meant: &dyn Fn(&Fault) -> bool| {
@@ -374,6 +374,8 @@ fn is_witnessed(case: &Case<'_>, at: u64) -> bool {
                 })
                 && spares(noticed + CONTROLS_DELAY, &|fault| {
                     [Fault::Blind(seat), Fault::NoControls(seat)].contains(fault)
+                        || matches!(*fault, Fault::ShutOut(scope, servers, own)
+                            if own == seat && scope.covers(case.app) && servers.meets(server))
                 })
         })
     };
@@ -423,7 +425,7 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
             };
             let witnessed = (at..next.saturating_sub(needed))
                 .step_by(500)
-                .find(|at| is_witnessed(case, *at));
+                .find(|at| is_witnessed(case, server, *at));
             if next <= at + needed {
                 doubts
                     .0
