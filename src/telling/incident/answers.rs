@@ -28,7 +28,7 @@ impl Caches {
     }
 
     pub fn follow(&mut self, service: &ServiceState, version: Version, at: LogTime, now: u64) {
-        let is_published = is_published(service, at);
+        let is_published = is_published(service, version, at);
         self.follow_ttl(service, is_published, now);
 
         // After a restore, the records stay as they were until they are read.
@@ -43,7 +43,7 @@ impl Caches {
                 || changes.any(|change| {
                     change.targets.is_empty() && change.region.as_ref() == Some(&name.region)
                 });
-            sends_users_to(service, &name.region, at)
+            sends_users_to(service, &name.region, version, at)
                 && (name.server.is_none() || has_target(service, name, by_decisions))
                 || !version.hashes_telling() && is_contradicted_with(service, name)
         };

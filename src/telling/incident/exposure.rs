@@ -2,7 +2,7 @@
 
 use quorate_rules::{
     Clock, ENDLESS, LogTime, NameserverLine, Progress, RecordDelivery, RegionName, Sabotage,
-    ServiceState, Switch, SwitchStatus, TargetName,
+    ServiceState, Switch, SwitchStatus, TargetName, Version,
 };
 
 use crate::incident::impact::{Impact, Move};
@@ -13,14 +13,20 @@ pub(crate) fn are_answers_known(service: &ServiceState) -> bool {
 }
 
 /// Whether a nameserver may answer the region now. Where Quorate writes no record, that is taken from the decision.
-pub(crate) fn sends_users_to(service: &ServiceState, region: &RegionName, now: LogTime) -> bool {
+pub(crate) fn sends_users_to(
+    service: &ServiceState,
+    region: &RegionName,
+    version: Version,
+    now: LogTime,
+) -> bool {
     let is_placed = service.placement().is_some_and(|it| it.has(region));
     let answers_it = |record: &RecordDelivery| {
         if let Some(set_to) = record.change().and_then(|change| change.region.as_ref()) {
             return set_to == region;
         }
         is_placed
-            || !lacks_only_silent(service, record, now) && record.regions().any(|its| its == region)
+            || !has_left_past(service, record, version, now)
+                && record.regions().any(|its| its == region)
     };
     let by_decisions = match service.delivery().records() {
         [] => is_placed,
@@ -53,18 +59,27 @@ pub(crate) fn is_contradicted_with(service: &ServiceState, target: &TargetName) 
     })
 }
 
-/// A nameserver that stays silent sends no user anywhere.
-fn lacks_only_silent(service: &ServiceState, record: &RecordDelivery, now: LogTime) -> bool {
-    service.is_late(record, now)
+/// Whether the earlier decisions of a record count as gone, although not every nameserver has answered the last one.
+///
+/// A nameserver that stays silent sends no user anywhere. And nobody asks about a record that others have changed since.
+fn has_left_past(
+    service: &ServiceState,
+    record: &RecordDelivery,
+    version: Version,
+    now: LogTime,
+) -> bool {
+    let lacks_only_silent = service.is_late(record, now)
         && !record.answers().is_empty()
-        && !record.answers().iter().any(NameserverLine::contradicts)
+        && !record.answers().iter().any(NameserverLine::contradicts);
+    let is_overwritten = record.is_held() && record.change().is_some();
+    lacks_only_silent || is_overwritten && !version.hashes_telling()
 }
 
 /// Whether no nameserver answers an earlier decision.
-pub(crate) fn is_published(service: &ServiceState, now: LogTime) -> bool {
+pub(crate) fn is_published(service: &ServiceState, version: Version, now: LogTime) -> bool {
     let mut records = service.delivery().records().iter();
     records.all(|record| {
-        record.progress() == Progress::Answered || lacks_only_silent(service, record, now)
+        record.progress() == Progress::Answered || has_left_past(service, record, version, now)
     })
 }
 
@@ -102,7 +117,7 @@ impl Impact {
     ) {
         if self.ended.is_some() {
             self.exposed_until = 0;
-        } else if sends_users_to(service, region, now) {
+        } else if sends_users_to(service, region, Version::V0, now) {
             self.exposed_until = ENDLESS;
             // Resolvers keep an answer for the TTL that it had, whatever a newer file says.
             self.ttl = self.ttl.max(service.longest_ttl());

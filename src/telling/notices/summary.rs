@@ -238,7 +238,7 @@ impl ClusterState {
             let rule = failover_status(self, service).blocked_by();
             let why = rule.map_or_else(String::new, |rule| format!(", held by the rule `{rule}`"));
             (Rank::Trouble, format!("traffic is STILL there{why}"))
-        } else if sends_users_to(service, region, self.log_time()) {
+        } else if sends_users_to(service, region, self.version().number, self.log_time()) {
             (
                 Rank::Trouble,
                 format!("switched to {placement}, but DNS does not answer that yet"),

@@ -82,9 +82,13 @@ impl ClusterState {
             Some(caches) if caches.is_answered(target) => true,
             // Cluster version 0 follows only regions.
             _ => {
-                sends_users_to(service, &target.region, self.log_time())
-                    && (target.server.is_none()
-                        || has_target(service, target, service.serves(target)))
+                sends_users_to(
+                    service,
+                    &target.region,
+                    self.version().number,
+                    self.log_time(),
+                ) && (target.server.is_none()
+                    || has_target(service, target, service.serves(target)))
             }
         }
     }

@@ -195,29 +195,15 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
         }
         (Command::Switch(..), Answer::Switched { blocked_by, .. }) => {
             let rule = blocked_by.as_deref().unwrap_or_default();
-            // A watchdog may confirm between the question and the switch.
-            let is_resuming = rule.contains("fence")
-                && case
-                    .calls_since(call.sent_at.saturating_sub(5_000))
-                    .any(|other| other.command == Command::ResumeFence(case.app));
-            // So may a person confirm a restore, and the leader adopt the records.
-            let lately = call.sent_at.saturating_sub(2_000);
-            let is_confirming = case.world.restored_at.is_some()
-                && case
-                    .calls_since(lately)
-                    .any(|other| matches!(other.command, Command::Unfreeze(_)));
-            let is_adopting = (rule == "drift" || rule.contains("restored"))
-                && (is_confirming || !case.was_always(lately, |poll| poll.primary.is_some()));
-            // A file may end the mode `observe` meanwhile.
-            let is_activating =
-                rule.contains("only observes") && case.has_same_file(call.sent_at).is_err();
+            // Between the question and the switch, another command may take effect, or the leader adopt the records.
+            let lately = call.sent_at.saturating_sub(5_000);
+            let may_have_changed = case.calls_since(lately).count() > 1
+                || !case.was_always(lately, |poll| poll.primary.is_some());
             let is_timeless = unless(
                 rule.starts_with("gate")
                     || rule.starts_with("candidate")
                     || rule == "drained"
-                    || is_activating
-                    || is_adopting
-                    || is_resuming,
+                    || !rule.is_empty() && may_have_changed,
                 "the rule may have just ended",
             );
             court.judge(

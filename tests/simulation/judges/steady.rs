@@ -101,9 +101,11 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             .during(at..at)
             .any(|health| !health.overloaded.is_empty())
     };
+    // A restore loses the collapses that came after the backup.
+    let since = case.ago(SWING.1).max(case.world.restored_at.unwrap_or(0));
     let failovers = case
         .service
-        .switches_since(case.ago(SWING.1))
+        .switches_since(since)
         .filter(|switch| switch.cause == "failover" && is_by_load(time_of(switch.authorised_at)));
     // One region that fails again and again only flaps.
     let mut turns: Vec<_> = failovers.map(|switch| switch.from().to_owned()).collect();

@@ -275,7 +275,7 @@ fn moved(survey: &Survey<'_>) -> Option<Finding> {
     });
     // Until the decision is published, users may get a third region, even one that the file no longer has.
     let mut others = service.others().filter(|region| !placement.has(region));
-    let has_arrived = is_published(service, state.log_time())
+    let has_arrived = is_published(service, state.version().number, state.log_time())
         && !service.has_foreign_values()
         && placement.regions().all(|region| is_answered(&region))
         && !others.any(|region| is_answered(&region));
