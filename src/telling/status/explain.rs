@@ -615,12 +615,12 @@ impl ClusterState {
             };
         };
         // While both regions are up, only a person calls off a switch that may have been sent.
-        let back = self
-            .planner(service)
-            .withdrawal()
-            .filter(|back| back.to != open.to && service.verdict(&back.to) == Verdict::Up);
-        let advice = back.map(|Intent { service, to, .. }| {
-            format!(". {to} is up. To call off the switch: `quoratectl switch abort {service}`")
+        let withdrawal = self.planner(service).withdrawal();
+        let back = withdrawal.and(service.abort_target().ok());
+        let back = back.filter(|to| *to != open.to && service.verdict(to) == Verdict::Up);
+        let advice = back.map(|to| {
+            let name = &service.config().name;
+            format!(". {to} is up. To call off the switch: `quoratectl switch abort {name}`")
         });
         format!(
             "{progress}, but it is stalled: {why}{}",

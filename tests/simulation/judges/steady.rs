@@ -1,8 +1,11 @@
 //! Invariant 11: what came back waits before it gets traffic, and longer each time. Traffic does not swing in silence.
 
+use quorate::proto::v1 as pb;
+
 use super::case::{Case, Decision};
 use super::court::{Court, unless};
 use crate::simulation::clock::time_of;
+use crate::simulation::script::Region;
 
 /// So many switches within the time are a swing.
 const SWING: (usize, u64) = (5, 200_000);
@@ -96,26 +99,21 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
         );
     }
 
-    let is_by_load = |at: u64| {
-        case.deployment
-            .during(at..at)
-            .any(|health| !health.overloaded.is_empty())
+    let is_by_load = |switch: &&pb::Switch| {
+        let at = time_of(switch.authorised_at);
+        let mut healths = case.deployment.during(at..at);
+        switch.cause == "failover"
+            && healths.any(|it| it.overloaded.meets(Region::named(switch.from()).servers()))
     };
     // A restore loses the collapses that came after the backup.
-    let since = case.ago(SWING.1).max(case.world.restored_at.unwrap_or(0));
-    let failovers = case
-        .service
-        .switches_since(since)
-        .filter(|switch| switch.cause == "failover" && is_by_load(time_of(switch.authorised_at)));
+    let failovers_within = |time| {
+        let since = case.ago(time).max(case.world.restored_at.unwrap_or(0));
+        case.service.switches_since(since).filter(is_by_load)
+    };
     // One region that fails again and again only flaps.
-    let mut turns: Vec<_> = failovers.map(|switch| switch.from().to_owned()).collect();
+    let mut turns: Vec<_> = failovers_within(SWING.1).map(pb::Switch::from).collect();
     turns.dedup();
-    let is_going_on = case
-        .service
-        .switches_since(case.ago(TURN))
-        .filter(|switch| switch.cause == "failover")
-        .count()
-        > 1;
+    let is_going_on = failovers_within(TURN).count() > 1;
     if decision.cause == "failover"
         && is_going_on
         && turns.len() >= SWING.0
