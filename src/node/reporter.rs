@@ -23,6 +23,8 @@ use quorate_rules::{Report, millis};
 const SPACING: Duration = Duration::from_millis(30);
 /// How long a report waits for the answer to the one before it.
 const PATIENCE: Duration = Duration::from_millis(100);
+/// A report whose answer takes this long may have been held up on its way.
+const LATE_ANSWER: Duration = Duration::from_millis(500);
 /// How many reports may wait for their answers.
 const UNANSWERED_LIMIT: usize = 64;
 /// How many reports the state of a follower may be behind, and still show the leader's clock.
@@ -139,6 +141,9 @@ impl Reporter<'_> {
         match answer.map(|reply| reply.needs_full) {
             Ok(None) => {
                 debug!(seq, "the leader took the report");
+                if sent.elapsed() >= LATE_ANSWER {
+                    tracker.repeat_streaks(seq);
+                }
                 tracker.on_accepted(seq);
                 self.was_accepted = true;
                 if self.accepted.len() == ACCEPTED_LIMIT {

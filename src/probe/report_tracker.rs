@@ -520,6 +520,17 @@ impl ReportTracker {
         self.expected.insert(seq);
     }
 
+    /// Sends the streaks of report `seq` once more. Call it before [`Self::on_accepted`], which would forget those that have ended.
+    ///
+    /// The leader counts their ages back from the report's arrival. So one that was held up on its way dates them too late.
+    pub fn repeat_streaks(&mut self, seq: u64) {
+        for id in &self.with_streak_news {
+            if let Some(runs) = self.endpoints.get_mut(id) {
+                runs.streaks.repeat(seq);
+            }
+        }
+    }
+
     /// The state accepted report `seq`. Ignored unless its answer is awaited.
     pub fn on_accepted(&mut self, seq: u64) {
         self.build_on(seq);

@@ -27,6 +27,8 @@ struct Streak {
     reason: String,
     /// The last report that had it as it is now.
     sent_in: Option<u64>,
+    /// Whether it was sent a second time as it is now, because the first answer was late.
+    is_repeated: bool,
 }
 
 impl Streaks {
@@ -62,6 +64,7 @@ impl Streaks {
             end: None,
             reason: reason.to_owned(),
             sent_in: None,
+            is_repeated: false,
         });
     }
 
@@ -70,6 +73,17 @@ impl Streaks {
         if let Some(open) = self.kept.back_mut().filter(|last| last.end.is_none()) {
             open.end = Some((how, at));
             open.sent_in = None;
+            open.is_repeated = false;
+        }
+    }
+
+    /// The streaks of this report are news again. Only once, because slow disks make every answer late.
+    pub fn repeat(&mut self, seq: u64) {
+        for streak in &mut self.kept {
+            if streak.sent_in == Some(seq) && !streak.is_repeated {
+                streak.sent_in = None;
+                streak.is_repeated = true;
+            }
         }
     }
 
