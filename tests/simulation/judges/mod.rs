@@ -19,6 +19,7 @@ mod elections;
 mod gates;
 mod high_ttl;
 mod holds;
+mod ignorance;
 mod incidents;
 pub mod known;
 mod leases;

@@ -120,7 +120,7 @@ pub(super) fn unnoticed_blindness(case: &Case<'_>, seat: Seat) -> Vec<Range<u64>
 }
 
 /// For how long a probe's result may count.
-fn memory(case: &Case<'_>, at: u64) -> u64 {
+pub(super) fn memory(case: &Case<'_>, at: u64) -> u64 {
     let was_slow = case
         .world
         .faults

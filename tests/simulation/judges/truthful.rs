@@ -7,13 +7,14 @@ use quorate::proto::v1 as pb;
 use super::agreement::time_to_tell;
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
+use super::ignorance::owe_truth;
 use super::users::WINDOW_CHECKS;
 use super::writes::holds_late_write;
 use crate::simulation::clients::seen::Readiness;
 use crate::simulation::script::{Region, Servers};
 use crate::simulation::world::records::{StoredRecord, Version};
 
-const CHECK: &str = "17/truthful";
+pub(super) const CHECK: &str = "17/truthful";
 
 /// The conditions in which users get a server that fails.
 const FAILING: [&str; 3] = ["down", "dead-server", "degraded"];
@@ -103,7 +104,7 @@ fn judge_harm(case: &Case<'_>, court: &mut Court) {
     let failing = case.failing();
     if !failing.is_empty() && findings(case).all(|finding| finding.harm.is_none()) {
         let limit = || Ok(time_to_find(case, failing)? + case.time_to_see(failing)?);
-        court.owe(CHECK, ("harm", era_of_records(case)), limit(), || {
+        owe_truth(case, court, ("harm", era_of_records(case)), limit(), || {
             format!("users get {failing}, which fails, and the status does not say so")
         });
     }
@@ -120,8 +121,9 @@ fn judge_harm(case: &Case<'_>, court: &mut Court) {
             .troubled
             .meets(reachable.regions().map(Region::servers).collect())
     {
-        court.owe(
-            CHECK,
+        owe_truth(
+            case,
+            court,
             ("no harm", era_of_records(case)),
             time_to_calm(case),
             || format!("users get {reachable}, which works, but: {}", finding.text),
