@@ -95,9 +95,11 @@ impl Assignment<'_> {
     }
 
     /// The records to ask the nameservers about. An answer must not grow old while the switch waits for other records.
+    ///
+    /// A record that others have changed before its publication stays in question: a nameserver may still answer what is dead.
     fn in_question(&self) -> impl Iterator<Item = &AssignedRecord> {
         self.written().filter(|record| {
-            !record.is_changed && (self.is_open || record.progress == Progress::Held)
+            record.progress == Progress::Held || self.is_open && !record.is_changed
         })
     }
 }

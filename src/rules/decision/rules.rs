@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::sentence::Sentence;
 use crate::model::action::RuleOutcome;
-use crate::model::names::{LogTime, RegionName, stored_as_text};
+use crate::model::names::{ActionName, LogTime, RegionName, stored_as_text};
 use crate::model::service::{GateUnknown, Policy};
 use crate::model::text::clip;
 use crate::reports::verdict::{Tally, Verdict};
@@ -187,6 +187,18 @@ impl RuleResult {
     pub fn latest_results(&self) -> Option<Tally> {
         match &self.detail {
             Sentence::ComesBack(_, latest) | Sentence::BeginsToFail(_, latest) => Some(*latest),
+            _ => None,
+        }
+    }
+
+    /// The action, if this is the result of such a gate.
+    pub(crate) fn gate_action(&self) -> Option<&ActionName> {
+        let why = match &self.detail {
+            Sentence::HoldLimit { gate, .. } => gate.as_ref(),
+            why => why,
+        };
+        match why {
+            Sentence::OfAction(action, _) => Some(action),
             _ => None,
         }
     }

@@ -131,6 +131,11 @@ impl Delivery {
         self.found_targets().next().is_some() && self.records.iter().all(is_replaced)
     }
 
+    /// Whether others have replaced every record, and none has this target.
+    pub fn lacks(&self, target: &TargetName) -> bool {
+        self.is_replaced() && self.found_targets().all(|found| found != target)
+    }
+
     /// Whether the report about the records as a whole is still there. The first report about a single one replaces it.
     pub(crate) fn has_summary(&self) -> bool {
         self.error.is_some() || self.change.is_some()

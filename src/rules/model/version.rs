@@ -109,6 +109,11 @@ impl Version {
         self >= Self::V2
     }
 
+    /// Whether a switch that waits for a person keeps its region through a gate's first bad checks.
+    pub(crate) fn outwaits_gates(self) -> bool {
+        self >= Self::V2
+    }
+
     /// Whether a restart of servers in turn counts as no overload.
     pub(crate) fn knows_restarts(self) -> bool {
         self >= Self::V2

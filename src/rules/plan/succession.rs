@@ -14,6 +14,7 @@
 use std::time::Duration;
 
 use crate::decision::cause::{Author, Cause, Subject};
+use crate::decision::rules::RuleResult;
 use crate::decision::switch::{Intent, Switch};
 use crate::plan::due::Planner;
 use crate::plan::steps::moves::{ELECTION_DOUBT, NextMove, StepHold, StepWait};
@@ -144,13 +145,16 @@ impl Planner<'_> {
         self.checks.now.since(ready) >= patience
     }
 
-    /// Whether more than the last probes or a missing reading stands against a switch.
+    /// Whether something stands against a switch that the next probes or checks will hardly take back.
     fn has_lasting_obstacle(&self, switch: &Switch) -> bool {
-        let obstacle = self.service.obstacle_to_fence(&switch.to, self.checks.now);
-        obstacle.is_some()
-            || self
-                .checks
-                .objections(switch)
-                .any(|result| !result.lacks_reading() && result.latest_results().is_none())
+        let (service, now) = (self.service, self.checks.now);
+        let may_pass_soon = |result: RuleResult| {
+            let is_new_at_gate = result
+                .gate_action()
+                .is_some_and(|action| service.has_gate_just_worsened(action, &switch.to, now));
+            is_new_at_gate || result.lacks_reading() || result.latest_results().is_some()
+        };
+        service.obstacle_to_fence(&switch.to, now).is_some()
+            || !self.checks.objections(switch).all(may_pass_soon)
     }
 }

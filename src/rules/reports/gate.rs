@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::action::{ActionAnswer, RuleOutcome};
 use crate::model::names::{ActionName, LogTime, RegionName};
 use crate::model::stamp::Stamp;
+use crate::model::step::Gate;
 
 /// One check, as the leader logs it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +41,9 @@ pub(crate) struct GateReading {
     pub measured: Option<MeasuredLag>,
     /// The beginning of the first check after that measurement.
     pub unmeasured_since: Option<Stamp>,
+    /// When a check was last worse than the one before it. From version 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worsened: Option<LogTime>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +70,7 @@ impl GateReading {
             known_outcome: outcome,
             measured: lag.map(|lag| MeasuredLag { lag, began }),
             unmeasured_since: None,
+            worsened: earlier.and_then(|earlier| earlier.worsened),
         };
         let Some(earlier) = earlier else {
             return reading;
@@ -79,5 +84,17 @@ impl GateReading {
             reading.unmeasured_since = earlier.unmeasured_since.or(Some(began));
         }
         reading
+    }
+
+    /// Whether it fails where the earlier one did not, or is unknown where that passed.
+    pub fn is_worse_than(&self, earlier: &Self, gate: &Gate) -> bool {
+        let has_fallen_silent =
+            earlier.outcome == RuleOutcome::Pass && self.outcome == RuleOutcome::Unknown;
+        !earlier.fails(gate) && (self.fails(gate) || has_fallen_silent)
+    }
+
+    fn fails(&self, gate: &Gate) -> bool {
+        let lag = self.measured.map(|measured| measured.lag);
+        self.known_outcome == RuleOutcome::Fail || gate.max_lag.is_some() && lag > gate.max_lag
     }
 }

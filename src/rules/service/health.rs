@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::decision::placement::NO_ADDRESSES;
+use crate::decision::target::TargetName;
 use crate::model::names::{LogTime, RegionName};
 use crate::model::service::Region;
 use crate::reports::opinion::Opinion;
@@ -148,12 +149,14 @@ impl ServiceState {
         self.open().is_some() && self.has_dead_region()
     }
 
-    /// The first server with traffic whose last verdict was "down".
+    /// The first server of the decision whose last verdict was "down", and that nobody has taken out of the records.
     pub fn dead_server_with_traffic(&self) -> Option<(&RegionName, IpAddr)> {
         self.placement()?.regions().find_map(|region| {
             let mut servers = self.address_verdicts(region);
             let (address, _) = servers.find(|(address, it)| {
-                it.down_since().is_some() && !self.dropped_in(region).contains(address)
+                it.down_since().is_some()
+                    && !self.dropped_in(region).contains(address)
+                    && !self.delivery.lacks(&TargetName::server(region, *address))
             })?;
             Some((region, address))
         })

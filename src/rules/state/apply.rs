@@ -210,7 +210,10 @@ impl State {
                 reason,
             } => self.intervene(stamp, service, *epoch, intervention, by, reason),
             Action::Gate { service, sample } => {
-                self.update(service, |state| state.take_gate_sample(stamp, sample))
+                let version = self.version.number;
+                self.update(service, |state| {
+                    state.take_gate_sample(stamp, sample, version)
+                })
             }
             Action::Watchdog { service, region } => {
                 let watches_writers = self.version.number.watches_writers();

@@ -46,11 +46,8 @@ pub(crate) fn is_contradicted_with(service: &ServiceState, target: &TargetName) 
     let Some(region) = service.config().region(&target.region) else {
         return false;
     };
-    // Nobody asks the nameservers about a record that others have changed.
     let records = service.delivery().records().iter();
-    let lines = records
-        .filter(|record| record.change().is_none())
-        .flat_map(RecordDelivery::answers);
+    let lines = records.flat_map(RecordDelivery::answers);
     lines.filter(|line| line.contradicts()).any(|line| {
         let mut values = region.values.values().flatten();
         values.any(|value| {
@@ -61,7 +58,8 @@ pub(crate) fn is_contradicted_with(service: &ServiceState, target: &TargetName) 
 
 /// Whether the earlier decisions of a record count as gone, although not every nameserver has answered the last one.
 ///
-/// A nameserver that stays silent sends no user anywhere. And nobody asks about a record that others have changed since.
+/// A nameserver that stays silent sends no user anywhere. A record that others have changed will never answer the decision, so only
+/// [what its nameservers do answer](is_contradicted_with) counts.
 fn has_left_past(
     service: &ServiceState,
     record: &RecordDelivery,

@@ -144,8 +144,10 @@ fn status_of_servers(rules: &State, service: &ServiceState) -> FailoverStatus {
 /// So is what fails more often than `fall` allows: the service file has said that this is too much for users.
 fn status_of_degraded(rules: &State, service: &ServiceState) -> FailoverStatus {
     let is_degraded = |region: &&RegionName| {
-        excesses(rules, service, region)
-            .any(|(target, excess)| excess.verdict() == Verdict::Down && service.serves(&target))
+        excesses(rules, service, region).any(|(target, excess)| {
+            let is_in_records = service.serves(&target) && !service.delivery().lacks(&target);
+            excess.verdict() == Verdict::Down && is_in_records
+        })
     };
     let Some(region) = service
         .placement()

@@ -74,7 +74,6 @@ pub enum StepHold {
     Approval {
         service: ServiceName,
         to: RegionName,
-        /// No earlier switch has begun a promotion.
         may_abort: bool,
     },
     #[error(

@@ -43,6 +43,10 @@ impl<'a> Sequencer<'a> {
         Moves::new(self.checks)
     }
 
+    fn may_abort(&self) -> bool {
+        self.service.abort_target().is_ok()
+    }
+
     /// When `promote_after` is over, if it applies to this automatic switch.
     pub(crate) fn end_of_promotion_delay(
         &self,
@@ -151,7 +155,7 @@ impl<'a> Sequencer<'a> {
             Promotion::Ask | Promotion::AlwaysAsk => Some(NextMove::Hold(StepHold::Approval {
                 service: name,
                 to: switch.to.clone(),
-                may_abort: !self.service.is_past_promotion(),
+                may_abort: self.may_abort(),
             })),
             Promotion::Automatic { .. } => {
                 let end = self.end_of_promotion_delay(switch, procedure)?;
@@ -185,7 +189,7 @@ impl<'a> Sequencer<'a> {
                     result,
                     successor: self.moves().alternative(|_| true).map(|intent| intent.to),
                     overrides: overrides.unwrap_or_default(),
-                    may_abort: !self.service.is_past_promotion(),
+                    may_abort: self.may_abort(),
                 })
             },
         )

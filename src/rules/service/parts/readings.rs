@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use crate::model::names::{ActionName, LogTime, RegionName};
 use crate::model::service::Service;
 use crate::model::stamp::Stamp;
+use crate::model::step::Gate;
+use crate::model::version::Version;
 use crate::reports::gate::{GateReading, GateSample};
 use crate::reports::replication::LoggedSample;
 
@@ -31,9 +33,15 @@ impl Readings {
         &self.watchdogs
     }
 
-    pub fn note_gate(&mut self, stamp: Stamp, sample: &GateSample) {
+    pub fn note_gate(&mut self, stamp: Stamp, gate: &Gate, sample: &GateSample, version: Version) {
         let readings = self.gates.entry(sample.action.clone()).or_default();
-        let reading = GateReading::after(readings.get(&sample.to), sample, stamp);
+        let earlier = readings.get(&sample.to);
+        let mut reading = GateReading::after(earlier, sample, stamp);
+        if version.outwaits_gates()
+            && earlier.is_some_and(|earlier| reading.is_worse_than(earlier, gate))
+        {
+            reading.worsened = Some(stamp.at);
+        }
         readings.insert(sample.to.clone(), reading);
     }
 
