@@ -68,12 +68,15 @@ pub enum StepWait {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StepHold {
     #[error(
-        "the switch to {to} waits for approval: `quoratectl switch approve {service}`{}",
+        "the switch to {to} waits for approval: {}`quoratectl switch approve {service}`{}",
+        repair_first(.service, .dead_end.as_ref()),
         or_abort(.service, *.may_abort)
     )]
     Approval {
         service: ServiceName,
         to: RegionName,
+        /// The region that the switch leads to, if that has died since.
+        dead_end: Option<RegionName>,
         may_abort: bool,
     },
     #[error(
@@ -93,12 +96,14 @@ pub enum StepHold {
         may_abort: bool,
     },
     #[error(
-        "step `{step}` has failed: {why}; `quoratectl switch retry {service}` runs it again, and `quoratectl switch skip {service} {step} --reason TEXT` goes on without it"
+        "step `{step}` has failed: {why}; {}`quoratectl switch retry {service}` runs it again, and `quoratectl switch skip {service} {step} --reason TEXT` goes on without it",
+        repair_first(.service, .dead_end.as_ref())
     )]
     Failed {
         service: ServiceName,
         step: StepName,
         why: String,
+        dead_end: Option<RegionName>,
     },
     #[error(
         "nothing is fenced yet, because {why}; the switch goes on once that is mended, and `quoratectl switch abort {service}` calls it off"
@@ -116,13 +121,15 @@ pub enum StepHold {
         why: String,
     },
     #[error(
-        "the promotion waits, because {why}; if you are sure that {from} takes no writes, `quoratectl switch skip {service} {step} --reason TEXT` goes on"
+        "the promotion waits, because {why}; {}if you are sure that {from} takes no writes, `quoratectl switch skip {service} {step} --reason TEXT` goes on",
+        repair_first(.service, .dead_end.as_ref())
     )]
     BeforePromotion {
         service: ServiceName,
         step: StepName,
         from: RegionName,
         why: WriterObstacle,
+        dead_end: Option<RegionName>,
     },
     #[error("traffic has moved, but {why}; see `quoratectl watchdog list {service}`")]
     NoCommit { service: ServiceName, why: NoWrites },
@@ -154,6 +161,15 @@ fn way_on(
         ),
         (None, None) => "it goes on when the rule passes".to_owned(),
     }
+}
+
+/// What comes before the advice to go on. After its fence, no rule keeps a switch from a dead region.
+fn repair_first(service: &ServiceName, dead_end: Option<&RegionName>) -> String {
+    dead_end.map_or_else(String::new, |region| {
+        format!(
+            "{region} is down and cannot serve users, so repair it first (`quoratectl verdict get {service}`); after that, "
+        )
+    })
 }
 
 fn or_abort(service: &ServiceName, may_abort: bool) -> String {

@@ -9,7 +9,7 @@ use crate::decision::rules::Rule;
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Switch;
 use crate::model::action::{ActionCall, RuleOutcome};
-use crate::model::names::{LogTime, StepName};
+use crate::model::names::{LogTime, RegionName, StepName};
 use crate::model::step::{InOutage, Promotion, StepPhase, Work};
 use crate::plan::moves::Moves;
 use crate::plan::steps::commits::{COMMIT_TTL, NoWrites};
@@ -45,6 +45,12 @@ impl<'a> Sequencer<'a> {
 
     fn may_abort(&self) -> bool {
         self.service.abort_target().is_ok()
+    }
+
+    /// The region of the pending switch, if none of its servers can take users.
+    fn dead_end(&self) -> Option<RegionName> {
+        let to = &self.service.pending()?.to;
+        self.service.is_wholly_down(to).then(|| to.clone())
     }
 
     /// When `promote_after` is over, if it applies to this automatic switch.
@@ -155,6 +161,7 @@ impl<'a> Sequencer<'a> {
             Promotion::Ask | Promotion::AlwaysAsk => Some(NextMove::Hold(StepHold::Approval {
                 service: name,
                 to: switch.to.clone(),
+                dead_end: self.dead_end(),
                 may_abort: self.may_abort(),
             })),
             Promotion::Automatic { .. } => {
@@ -207,6 +214,7 @@ impl<'a> Sequencer<'a> {
                     .as_ref()
                     .map(ToString::to_string)
                     .unwrap_or_default(),
+                dead_end: self.dead_end(),
             });
         }
         if !procedure.is_planned && step.in_outage == InOutage::Skip {
@@ -262,6 +270,7 @@ impl<'a> Sequencer<'a> {
                 step: step.clone(),
                 from: procedure.from.clone(),
                 why,
+                dead_end: self.dead_end(),
             })
         })
     }
