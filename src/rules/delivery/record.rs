@@ -299,11 +299,16 @@ impl RecordDelivery {
 
     /// Every region that users may get from this record, the nearest in time first.
     pub fn regions(&self) -> impl Iterator<Item = &RegionName> {
+        self.regions_at_provider().chain(&self.lingering)
+    }
+
+    /// Those that the provider may hold by a write of Quorate.
+    pub fn regions_at_provider(&self) -> impl Iterator<Item = &RegionName> {
         let held = self
             .held
             .iter()
             .flat_map(|(_, placement)| placement.regions());
-        held.chain(&self.under_way).chain(&self.lingering)
+        held.chain(&self.under_way)
     }
 
     /// Forgets the regions that the service no longer has.

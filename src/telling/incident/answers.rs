@@ -7,9 +7,10 @@ use quorate_rules::{
 use crate::incident::book::Incidents;
 use crate::incident::caches::{CachedTarget, Caches};
 use crate::incident::exposure::{
-    are_answers_known, cached_until, has_target, is_contradicted_with, is_published, sends_users_to,
+    are_answers_known, cached_until, has_target, is_published, sends_users_to,
 };
 use crate::incident::follow::Follower;
+use crate::incident::late_nameservers::is_contradicted_with;
 
 impl Caches {
     /// For a service that is new, or that had cluster version 0 until now.
@@ -43,9 +44,12 @@ impl Caches {
                 || changes.any(|change| {
                     change.targets.is_empty() && change.region.as_ref() == Some(&name.region)
                 });
-            sends_users_to(service, &name.region, version, at)
-                && (name.server.is_none() || has_target(service, name, by_decisions))
-                || !version.hashes_telling() && is_contradicted_with(service, name)
+            let by_records = sends_users_to(service, &name.region, version, at)
+                && (name.server.is_none() || has_target(service, name, by_decisions));
+            if version.hashes_telling() {
+                return by_records;
+            }
+            by_records && !self.has_left(service, name) || is_contradicted_with(service, name)
         };
         let answered: Vec<_> = cacheable_targets(service).filter(is_answered).collect();
         self.set_answered(&answered, now);

@@ -47,8 +47,16 @@ impl Caches {
 
     /// Whether a nameserver may answer a target now.
     pub fn is_answered(&self, name: &TargetName) -> bool {
-        let mut targets = self.targets.iter();
-        targets.any(|target| target.name == *name && target.times.open_since().is_some())
+        self.answered().any(|answered| answered == name)
+    }
+
+    /// What nameservers may answer now.
+    pub fn answered(&self) -> impl Iterator<Item = &TargetName> {
+        let open = self
+            .targets
+            .iter()
+            .filter(|target| target.times.open_since().is_some());
+        open.map(|target| &target.name)
     }
 
     /// When users may get a target.

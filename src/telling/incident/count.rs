@@ -224,6 +224,9 @@ impl Follower<'_> {
         {
             impact.is_partial = false;
         }
+        if outages.has_only_dead_answers && !self.rules.version().number.hashes_telling() {
+            impact.is_partial = false;
+        }
         waves.is_whole |= is_whole;
 
         if let Some(tally) = self.tally_against(service, region, outages, now) {

@@ -41,25 +41,10 @@ pub(crate) fn has_target(service: &ServiceState, target: &TargetName, by_decisio
     by_decisions && !delivery.is_replaced() || delivery.found_targets().any(|found| found == target)
 }
 
-/// Whether a nameserver answers the target in place of the decision. One can fall back to any earlier zone.
-pub(crate) fn is_contradicted_with(service: &ServiceState, target: &TargetName) -> bool {
-    let Some(region) = service.config().region(&target.region) else {
-        return false;
-    };
-    let records = service.delivery().records().iter();
-    let lines = records.flat_map(RecordDelivery::answers);
-    lines.filter(|line| line.contradicts()).any(|line| {
-        let mut values = region.values.values().flatten();
-        values.any(|value| {
-            (target.server.is_none() || value.address() == target.server) && line.has(value)
-        })
-    })
-}
-
 /// Whether the earlier decisions of a record count as gone, although not every nameserver has answered the last one.
 ///
 /// A nameserver that stays silent sends no user anywhere. A record that others have changed will never answer the decision, so only
-/// [what its nameservers do answer](is_contradicted_with) counts.
+/// [what its nameservers do answer](super::late_nameservers::is_contradicted_with) counts.
 fn has_left_past(
     service: &ServiceState,
     record: &RecordDelivery,

@@ -7,7 +7,7 @@
 //! | `book`, `stored` | the incidents that are kept, to which one an outage belongs, and their form in a snapshot |
 //! | `impact`, `waves`, `dead_targets` | what an incident keeps of one service |
 //! | `follow` | brings them up to date after each entry |
-//! | `exposure`, `answers`, `caches`, `dead_values`, `ttl` | when users could get a region or a server |
+//! | `exposure`, `answers`, `late_nameservers`, `caches`, `dead_values`, `ttl` | when users could get a region or a server |
 //! | `outages`, `count`, `periods` | the figures that follow |
 //! | `v0` | the figures of cluster version 0 |
 
@@ -20,6 +20,7 @@ pub(crate) mod dead_values;
 pub(crate) mod exposure;
 pub(crate) mod follow;
 pub(crate) mod impact;
+pub(crate) mod late_nameservers;
 pub(crate) mod outages;
 pub(crate) mod periods;
 pub(crate) mod stored;

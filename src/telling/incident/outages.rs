@@ -21,6 +21,8 @@ pub(super) struct RegionOutages {
     pub servers: Vec<(IpAddr, Spans)>,
     /// The servers that are dead now, with users or without.
     pub still_dead: BTreeSet<IpAddr>,
+    /// Whether nameservers answer nothing but those.
+    pub has_only_dead_answers: bool,
     /// The latest streak whose end a node has only just noticed.
     pub just_mended: Option<Range<u64>>,
 }
@@ -57,6 +59,15 @@ impl RegionOutages {
                 .servers
                 .extend(life.server.map(|address| (address, part)));
         }
+        let is_dead = |target: &TargetName| {
+            target.region == region.name
+                && target
+                    .server
+                    .is_none_or(|address| outages.still_dead.contains(&address))
+        };
+        outages.has_only_dead_answers = caches.answered().all(is_dead)
+            && caches.answered().any(|target| target.server.is_some());
+
         let replaced = caches.dead_values.times_in(&region.name);
         outages.affected.add(&replaced);
         outages.all.add(&replaced);

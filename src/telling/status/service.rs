@@ -122,6 +122,10 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
 
 /// A dead server that is kept in the records is an alarm, as a dead region is (invariant 24).
 fn status_of_servers(rules: &State, service: &ServiceState) -> FailoverStatus {
+    // No rule keeps anything in the records of another system.
+    if service.config().observe_only {
+        return FailoverStatus::NotNeeded;
+    }
     let Some((region, address)) = service.dead_server_with_traffic() else {
         return status_of_degraded(rules, service);
     };

@@ -11,6 +11,7 @@ use quorate_rules::{
 };
 
 use crate::incident::exposure::{are_answers_known, has_target, sends_users_to};
+use crate::incident::late_nameservers::placements_since_publication;
 use crate::state::ClusterState;
 
 /// What fails for the users of one region.
@@ -78,31 +79,27 @@ impl ClusterState {
         if Sabotage::DecidedIsDone.active() {
             return service.serves(target);
         }
+        let version = self.version().number;
         match self.incidents.caches.get(&service.config().name) {
             Some(caches) if caches.is_answered(target) => true,
+            Some(caches) if !version.hashes_telling() && caches.has_left(service, target) => false,
             // Cluster version 0 follows only regions.
             _ => {
-                sends_users_to(
-                    service,
-                    &target.region,
-                    self.version().number,
-                    self.log_time(),
-                ) && (target.server.is_none()
-                    || has_target(service, target, service.serves(target)))
+                sends_users_to(service, &target.region, version, self.log_time())
+                    && (target.server.is_none()
+                        || has_target(service, target, service.serves(target)))
             }
         }
     }
 
-    /// The last placement that all nameservers have answered, while some may still answer it in place of the decision in effect.
+    /// The oldest placement that a nameserver may still answer in place of the decision in effect.
     pub fn earlier_placement(&self, service: &ServiceState) -> Option<Placement> {
-        let mut left = service.targets().filter(|target| !service.serves(target));
-        if service.open().is_none() || !left.any(|target| self.is_answered(service, &target)) {
-            return None;
-        }
-        let answered = service
-            .switches()
-            .find(|switch| switch.answered().is_some())?;
-        Some(answered.placement()).filter(|earlier| Some(earlier) != service.placement())
+        service.open()?;
+        let is_late =
+            |target: &TargetName| !service.serves(target) && self.is_answered(service, target);
+        let late: Vec<_> = service.targets().filter(is_late).collect();
+        let mut earlier = placements_since_publication(service).into_iter();
+        earlier.rfind(|placement| late.iter().any(|target| target.is_in(placement)))
     }
 }
 

@@ -147,8 +147,7 @@ fn the_time_that_resolvers_need_counts_down() {
     }
 }
 
-#[test]
-fn servers_that_die_in_turn_have_their_own_times() {
+fn world_with_servers() -> (World, [std::net::Ipv4Addr; 3]) {
     let servers = [1, 2, 3].map(|last| std::net::Ipv4Addr::new(198, 51, 100, last));
     let mut world = World::new(1, &["west", "east"], |service| {
         let west = &mut service.regions[0];
@@ -163,6 +162,44 @@ fn servers_that_die_in_turn_have_their_own_times() {
         west.min_up = Some(1);
     });
     world.take_version();
+    (world, servers)
+}
+
+#[test]
+fn all_users_are_affected_if_the_only_server_of_a_shortened_record_dies() {
+    let (mut world, [only, ..]) = world_with_servers();
+    let service = &world.state.services()[&name(0)];
+    let west = &service.config().regions[0].name;
+    let change = OutsideChange {
+        what: "it has one address".into(),
+        region: None,
+        is_foreign: false,
+        targets: vec![
+            TargetName::region(west),
+            TargetName::server(west, only.into()),
+        ],
+    };
+    world.apply(Action::Delivery {
+        service: name(0),
+        epoch: service.epoch(),
+        reports: vec![(
+            service.config().records[0].clone(),
+            RecordReport::Changed(change),
+        )],
+    });
+    world.dead_servers.insert(only.into());
+    world.run(20);
+    assert!(!world.impact(1).is_partial);
+
+    let (mut untouched, [first, ..]) = world_with_servers();
+    untouched.dead_servers.insert(first.into());
+    untouched.run(20);
+    assert!(untouched.impact(1).is_partial);
+}
+
+#[test]
+fn servers_that_die_in_turn_have_their_own_times() {
+    let (mut world, servers) = world_with_servers();
     for server in servers {
         world.dead_servers.insert(server.into());
         world.run(100);
