@@ -20,25 +20,21 @@ pub fn describe(consequences: &Consequences) -> String {
     }
 
     let mut groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for ComingMove {
-        service,
-        cause,
-        placement,
-        due_in_ms,
-        added_addresses,
-        ..
-    } in &consequences.moves
-    {
+    for coming in &consequences.moves {
+        let seconds = coming.due_in_ms.div_ceil(1_000);
+        let when = describe_wait(coming, seconds);
         groups
-            .entry((due_in_ms.div_ceil(1_000), placement, cause, added_addresses))
+            .entry((
+                seconds,
+                when,
+                &coming.placement,
+                &coming.cause,
+                &coming.added_addresses,
+            ))
             .or_default()
-            .push(service);
+            .push(&coming.service);
     }
-    for ((seconds, placement, cause, added), services) in groups {
-        let when = match seconds {
-            0 => "at once".to_owned(),
-            _ => format!("in {}", human_duration(Duration::from_secs(seconds))),
-        };
+    for ((_, when, placement, cause, added), services) in groups {
         let servers = if added.is_empty() {
             String::new()
         } else {
@@ -53,6 +49,21 @@ pub fn describe(consequences: &Consequences) -> String {
         .iter()
         .flat_map(|line| ["  ".to_owned(), printable(line), "\n".to_owned()])
         .collect()
+}
+
+fn describe_wait(coming: &ComingMove, seconds: u64) -> String {
+    let time = human_duration(Duration::from_secs(seconds));
+    let steps = if coming.needs_approval {
+        "its steps, which wait for your approval"
+    } else {
+        "its steps"
+    };
+    match (seconds, coming.has_steps) {
+        (0, false) => "at once".to_owned(),
+        (0, true) => format!("after {steps}"),
+        (_, false) => format!("in {time}"),
+        (_, true) => format!("after {time} and {steps}"),
+    }
 }
 
 fn owner(hold: &Hold) -> &str {

@@ -324,6 +324,8 @@ fn describe(service: &ServiceName, coming: &ComingMove) -> v1::ComingMove {
         to,
         added,
         wait,
+        has_steps,
+        needs_approval,
     } = coming;
     v1::ComingMove {
         service: service.to_string(),
@@ -333,5 +335,7 @@ fn describe(service: &ServiceName, coming: &ComingMove) -> v1::ComingMove {
         added_addresses: texts(added),
         placement: to.to_string(),
         due_in_ms: millis(*wait),
+        has_steps: *has_steps,
+        needs_approval: *needs_approval,
     }
 }

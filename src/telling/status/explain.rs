@@ -306,8 +306,16 @@ impl ClusterState {
                 .map(|result| result.rule);
             let gates: BTreeSet<_> = rules.filter(|rule| rule.is_gate()).collect();
             let gates = join(gates.iter().map(|gate| format!(" --override {gate}")), "");
+            let first = if service.is_unconfirmed() {
+                format!(
+                    "confirm the restore with `{}`, and ",
+                    Advice::UnfreezeCluster
+                )
+            } else {
+                String::new()
+            };
             return Some(format!(
-                "{waiting} To overwrite it without any step, name the region that already takes the writes: \
+                "{waiting} To overwrite it without any step, {first}name the region that already takes the writes: \
                  `quoratectl switch start {} --to REGION --override drift{gates}`.",
                 service.config().name
             ));

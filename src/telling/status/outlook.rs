@@ -4,7 +4,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_rules::{
-    Cause, Intent, Placement, Rule, Sabotage, Sentence, ServiceName, ServiceState, Switch,
+    Cause, Intent, Placement, Promotion, Rule, Sabotage, Sentence, ServiceName, ServiceState,
+    Switch,
 };
 
 use crate::state::ClusterState;
@@ -20,6 +21,9 @@ pub struct ComingMove {
     /// The servers that join a region which has traffic already.
     pub added: Vec<IpAddr>,
     pub wait: Duration,
+    /// After that wait the switch begins, and these two come before traffic moves.
+    pub has_steps: bool,
+    pub needs_approval: bool,
 }
 
 /// Whether a service can return to the first region of its file.
@@ -88,11 +92,18 @@ impl ClusterState {
             .place(intent)
             .ok()
             .filter(|to| Some(to) != service.placement())?;
+        let procedure = service.procedure_for(intent);
+        let asks = !matches!(
+            service.config().policy.promotion,
+            Promotion::Automatic { .. }
+        );
         Some(ComingMove {
             cause: intent.cause.clone(),
             added: added_servers(service, &to),
             to,
             wait: self.wait_for_rules(intent)?,
+            has_steps: procedure.is_some(),
+            needs_approval: asks && procedure.is_some_and(|procedure| procedure.moves_writer()),
         })
     }
 

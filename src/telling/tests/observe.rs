@@ -159,17 +159,7 @@ fn a_restored_cluster_writes_nothing_until_a_person_decides() {
             term: 1,
             index: 99,
         };
-        let by = Actor {
-            name: "ann".into(),
-            role: "root".into(),
-        };
-        let action = AuditAction::RestoreCluster {
-            node: 1,
-            source: String::new(),
-            reason: String::new(),
-        };
-        let incarnation = cluster.state.next_incarnation(1);
-        cluster.state.restore(incarnation, stamp, &by, action);
+        cluster.restores(stamp);
         follow(&mut cluster, "eu");
         let app = cluster.service("app");
         assert!(

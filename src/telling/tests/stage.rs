@@ -107,6 +107,20 @@ impl Cluster {
         self
     }
 
+    pub(super) fn restores(&mut self, stamp: Stamp) {
+        let by = Actor {
+            name: "ann".into(),
+            role: "root".into(),
+        };
+        let action = AuditAction::RestoreCluster {
+            node: 1,
+            source: String::new(),
+            reason: String::new(),
+        };
+        let incarnation = self.state.next_incarnation(1);
+        self.state.restore(incarnation, stamp, &by, action);
+    }
+
     pub(super) fn after(&mut self, span: Duration) -> &mut Self {
         self.pass_time(span);
         self

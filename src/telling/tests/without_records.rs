@@ -106,17 +106,7 @@ fn a_restored_cluster_names_no_region_until_a_person_confirms_its_last_one() {
         cluster.step();
         answered(cluster).map(str::to_owned)
     };
-    let incarnation = cluster.state.next_incarnation(1);
-    let by = Actor {
-        name: "ann".into(),
-        role: "root".into(),
-    };
-    let action = AuditAction::RestoreCluster {
-        node: 1,
-        source: String::new(),
-        reason: String::new(),
-    };
-    cluster.state.restore(incarnation, stamp, &by, action);
+    cluster.restores(stamp);
     assert_eq!(entry(&mut cluster), None);
     let shown = cluster.service("app").primary();
     assert_eq!(shown, "us".parse().ok().as_ref());

@@ -173,6 +173,21 @@ async fn an_approval_towards_a_dead_region_names_the_rule_that_holds_it() {
 }
 
 #[tokio::test]
+async fn a_move_with_steps_is_not_promised_at_once() {
+    for (policy, when) in [
+        ("", "after its steps, which wait for your approval"),
+        ("promotion = 'automatic'", "after its steps"),
+    ] {
+        let stage = Stage::of(&stage::file(policy));
+        let world = stage.serve().await;
+        world.ctl("freeze app --reason doubt").await.ends(0);
+        stage.sees_down(&["west"]);
+        let said = world.ctl("unfreeze app").await.ends(0);
+        said.shows(&format!("app: traffic then goes to east {when} (failover)"));
+    }
+}
+
+#[tokio::test]
 async fn a_time_out_of_range_names_its_flag() {
     let world = World::of([file("app", "")]).await;
     for command in ["freeze", "region drain eu", "server drain 203.0.113.11"] {

@@ -292,6 +292,13 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
         // The other notices stay open while their condition is only unknown, or hidden by a worse one.
         let is_over = match notice.topic.as_str() {
             _ if notice.is_about_names() => false,
+            // Nobody knows yet whether the records can be read.
+            "stuck"
+                if case.service.verdict.phase() == pb::Phase::Adopting
+                    && !case.has_finding(&["drift"]) =>
+            {
+                false
+            }
             "region-down" | "overload" | "frozen" | "no-writes" | "stuck" | "not-protected"
             | "high-ttl" => findings.iter().all(|finding| finding.key != *key),
             "blocked" => {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_rules::{StepHold, Topic, human_duration};
+use quorate_rules::{Phase, StepHold, Topic, human_duration};
 
 use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
@@ -31,7 +31,7 @@ impl FindingKind {
                 STUCK_TOPIC,
                 10,
                 End::OfService {
-                    is_over: |_| true,
+                    is_over: are_records_read,
                     words: word_unstuck,
                 },
             )
@@ -58,6 +58,11 @@ fn stuck(survey: &Survey<'_>) -> Option<Finding> {
     } else {
         finding.with_command(survey.advice(Advice::SwitchShow))
     })
+}
+
+/// The confirmation of a restore forgets what was known of the records. That mends nothing.
+fn are_records_read(OpenNotice { service, .. }: &OpenNotice<'_>) -> bool {
+    service.phase() != Phase::Adopting || service.has_drift()
 }
 
 fn word_unstuck(notice: &OpenNotice<'_>) -> String {
@@ -110,8 +115,8 @@ fn drift(survey: &Survey<'_>) -> Option<Finding> {
 }
 
 /// A write replaces the change that was seen. Only the nameservers' answers show that all records are in sync.
-fn is_in_sync(OpenNotice { state, service, .. }: &OpenNotice<'_>) -> bool {
-    !service.is_moving(state.log_time())
+fn is_in_sync(notice: &OpenNotice<'_>) -> bool {
+    are_records_read(notice) && !notice.service.is_moving(notice.state.log_time())
 }
 
 fn word_in_sync(notice: &OpenNotice<'_>) -> String {

@@ -125,3 +125,28 @@ fn promote_after_lets_a_failover_within_the_region_pass() {
     assert_eq!(cluster.revive(&[EU_DATABASE]).leads(""), "withdraw");
     assert_eq!(cluster.roles(), "eu eu eu");
 }
+
+#[test]
+fn advice_to_name_the_primary_begins_with_the_confirmation_of_a_restore() {
+    let mut cluster = Cluster::at_rest(database());
+    cluster.restores(cluster.state.present_stamp());
+    let advice = |cluster: &mut Cluster| {
+        cluster.apply(Action::Stalled {
+            service: name(),
+            text: Some("no connection".into()),
+        });
+        cluster.state.explain(&name(), None).unwrap().conclusion
+    };
+    let before = advice(&mut cluster);
+    assert!(
+        before.contains("`quoratectl unfreeze`, and name the region"),
+        "{before}"
+    );
+
+    cluster.apply(Action::Unfreeze { service: None });
+    let after = advice(&mut cluster);
+    assert!(
+        after.contains("without any step, name the region"),
+        "{after}"
+    );
+}
