@@ -47,10 +47,13 @@ impl<'a> Sequencer<'a> {
         self.service.abort_target().is_ok()
     }
 
-    /// The region of the pending switch, if none of its servers can take users.
+    /// The region of the pending switch, if none of its servers can take users. The last verdicts count, so that no election hides it.
     fn dead_end(&self) -> Option<RegionName> {
         let to = &self.service.pending()?.to;
-        self.service.is_wholly_down(to).then(|| to.clone())
+        let mut servers = self.service.address_verdicts(to);
+        let is_dead = self.service.down_since(to).is_some()
+            && servers.all(|(_, verdict)| verdict.down_since().is_some());
+        is_dead.then(|| to.clone())
     }
 
     /// When `promote_after` is over, if it applies to this automatic switch.
