@@ -133,7 +133,19 @@ fn judge_removals(scene: &Scene<'_>, court: &mut Court) {
             faults.lasted(call.sent_at..scene.now, |own| *own == fault)
         };
         let was_on = |seat: &Seat| !lasted(Fault::PowerOff(*seat));
-        let seats = || scene.voters().map(|machine| machine.seat);
+        // The list of the voters may be older than the removal before this one.
+        let has_left = |seat: Seat| {
+            scene.seen.calls.iter().any(|earlier| {
+                earlier.command == Command::RemoveMember(seat)
+                    && earlier.sent_at < call.sent_at
+                    && earlier.accepted().is_some()
+                    && earlier.may_act_since(scene.seen.read_at)
+            })
+        };
+        let seats = || {
+            let listed = scene.voters().map(|machine| machine.seat);
+            listed.filter(|seat| !has_left(*seat))
+        };
         let staying: Vec<_> = seats().filter(|seat| *seat != removed).collect();
         let running = staying.iter().filter(|seat| was_on(seat)).count();
 
