@@ -1,7 +1,5 @@
 //! Invariant 13, and each preview against what follows: that of a file, the plan of a drain, and `explain`.
 
-use std::ops::Range;
-
 use quorate::proto::v1 as pb;
 
 use super::case::Case;
@@ -180,13 +178,6 @@ fn judge_plan(
     );
 }
 
-/// Whether what a record held in this time is neither in the backup, nor was there to read after the restore.
-fn is_lost_by_restore(case: &Case<'_>, held: Range<u64>) -> bool {
-    let mut calls = case.seen.calls.iter();
-    Some(held.end) <= case.world.restored_at
-        && calls.any(|call| call.command == Command::Backup && call.sent_at <= held.start)
-}
-
 fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court) {
     match (&call.command, answer) {
         (Command::ApplyUnconfirmed(..), Answer::Applied(preview)) => {
@@ -261,7 +252,6 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                 .flat_map(|(_, record)| record.versions.windows(2));
             let cached = versions
                 .filter(|pair| pair[0].traffic.servers.meets(region.servers()))
-                .filter(|pair| !is_lost_by_restore(case, pair[0].at..pair[1].at))
                 // A raised TTL is known only if the leader had time to see it.
                 .map(|pair| {
                     let is_seen = case.file.asks_nameservers()
