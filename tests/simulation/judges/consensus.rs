@@ -7,7 +7,7 @@ use quorate::history::evidence;
 use quorate::proto::v1 as pb;
 use tonic::Code;
 
-use super::court::Court;
+use super::court::{Court, unless};
 use super::scene::Scene;
 use crate::simulation::clients::seen::News;
 use crate::simulation::script::{Command, Fault, Seat};
@@ -133,19 +133,7 @@ fn judge_removals(scene: &Scene<'_>, court: &mut Court) {
             faults.lasted(call.sent_at..scene.now, |own| *own == fault)
         };
         let was_on = |seat: &Seat| !lasted(Fault::PowerOff(*seat));
-        // The list of the voters may be older than the removal before this one.
-        let has_left = |seat: Seat| {
-            scene.seen.calls.iter().any(|earlier| {
-                earlier.command == Command::RemoveMember(seat)
-                    && earlier.sent_at < call.sent_at
-                    && earlier.accepted().is_some()
-                    && earlier.may_act_since(scene.seen.read_at)
-            })
-        };
-        let seats = || {
-            let listed = scene.voters().map(|machine| machine.seat);
-            listed.filter(|seat| !has_left(*seat))
-        };
+        let seats = || scene.voters().map(|machine| machine.seat);
         let staying: Vec<_> = seats().filter(|seat| *seat != removed).collect();
         let running = staying.iter().filter(|seat| was_on(seat)).count();
 
@@ -155,7 +143,15 @@ fn judge_removals(scene: &Scene<'_>, court: &mut Court) {
         let may_have_begun =
             call.accepted().is_some() || is_unknown && storing.count() * 2 > seats().count();
         let is_safe = !may_have_begun || running * 2 > staying.len();
-        court.require("28/removal", is_safe, || {
+        // The list of the voters may be older than another change.
+        let is_outdated = scene.seen.calls.iter().any(|other| {
+            !std::ptr::eq(other, call)
+                && other.command.changes_members()
+                && !other.is_refused()
+                && other.may_act_since(scene.seen.read_at)
+        });
+        let holds = unless(is_outdated, "the members change").map(|()| is_safe);
+        court.judge("28/removal", holds, || {
             format!("{running} of {} voters run after it", staying.len())
         });
     }
