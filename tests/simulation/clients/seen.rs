@@ -160,13 +160,16 @@ impl Call {
 
     /// Whether it can have taken effect at this time or later.
     pub fn may_act_since(&self, then: u64) -> bool {
+        // A change of members has several parts, and only the last may have been refused.
+        (!self.is_refused() || self.command.changes_members()) && self.acts_until() >= then
+    }
+
+    /// The last moment at which it can begin to take effect.
+    pub fn acts_until(&self) -> u64 {
         match &self.answer {
-            None => true,
-            Some((at, Ok(_))) => *at >= then,
-            // A change of members has several parts, and only the last may have been refused.
-            Some((at, Err(_))) => {
-                (!self.is_refused() || self.command.changes_members()) && at + DOUBT >= then
-            }
+            None => u64::MAX,
+            Some((at, Ok(_))) => *at,
+            Some((at, Err(_))) => at + DOUBT,
         }
     }
 }

@@ -1,16 +1,16 @@
 //! Invariants 7, 8 and 28: nothing acknowledged is lost, equal logs give equal states, and no change of members loses the quorum.
 //! A majority answers, and its evidence verifies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate::history::evidence;
 use quorate::proto::v1 as pb;
-use tonic::Code;
 
 use super::court::{Court, unless};
 use super::scene::Scene;
-use crate::simulation::clients::seen::News;
-use crate::simulation::script::{Command, Fault, Seat};
+use crate::simulation::clients::seen::{Call, News};
+use crate::simulation::script::{Command, Fault};
+use crate::simulation::world::Machine;
 
 /// The observer tries one node after the other.
 const TIME_TO_FIND_A_NODE: u64 = 12_000;
@@ -20,6 +20,7 @@ pub struct Consensus {
     /// When an answer first had each index.
     indexes: Vec<(u64, u64)>,
     hashes: BTreeMap<u64, String>,
+    voters: BTreeSet<u64>,
     restored_at: Option<u64>,
 }
 
@@ -61,7 +62,9 @@ impl Consensus {
                 _ => {}
             }
         }
-        judge_removals(scene, court);
+        let voters = scene.seen.voters.iter().copied().collect();
+        judge_removal(&self.voters, &voters, scene, court);
+        self.voters = voters;
         if scene.seen.read_at < scene.ago(2_000) {
             let limit = scene.time_to_log().map(|time| time + TIME_TO_FIND_A_NODE);
             court.owe("9/cluster-answers", (), limit, || {
@@ -120,39 +123,41 @@ impl Consensus {
     }
 }
 
-/// A removal that was not refused leaves a majority that was on when it was asked for.
-fn judge_removals(scene: &Scene<'_>, court: &mut Court) {
-    for news in &scene.seen.news {
-        let News::Answer(call) = news else { continue };
-        let call = &scene.seen.calls[*call];
-        let Command::RemoveMember(removed) = call.command else {
-            continue;
+/// A voter that has left was removed while a majority of the others was on.
+///
+/// Only the list of the voters tells that, because a call without an answer may have been carried out or not.
+fn judge_removal(
+    before: &BTreeSet<u64>,
+    after: &BTreeSet<u64>,
+    scene: &Scene<'_>,
+    court: &mut Court,
+) {
+    let Some(gone) = before.difference(after).next() else {
+        return;
+    };
+    let removed = scene.world.nodes[gone].seat;
+    let calls = scene.seen.calls.iter().filter(|call| {
+        [
+            Command::RemoveMember(removed),
+            Command::ReplaceMember(removed),
+        ]
+        .contains(&call.command)
+            && Some(call.sent_at) > scene.world.restored_at
+    });
+    let running_during = |call: &Call| {
+        let span = call.sent_at..call.acts_until().min(scene.now);
+        let is_on = |machine: &&Machine| {
+            let is_off = |fault: &Fault| *fault == Fault::PowerOff(machine.seat);
+            !scene.world.faults.lasted(span.clone(), is_off)
         };
-        let lasted = |fault: Fault| {
-            let faults = &scene.world.faults;
-            faults.lasted(call.sent_at..scene.now, |own| *own == fault)
-        };
-        let was_on = |seat: &Seat| !lasted(Fault::PowerOff(*seat));
-        let seats = || scene.voters().map(|machine| machine.seat);
-        let staying: Vec<_> = seats().filter(|seat| *seat != removed).collect();
-        let running = staying.iter().filter(|seat| was_on(seat)).count();
-
-        // Without a majority that can store, nothing is answered, and nothing begins.
-        let storing = seats().filter(|seat| was_on(seat) && !lasted(Fault::DiskHangs(*seat)));
-        let is_unknown = matches!(&call.answer, Some((_, Err(status))) if status.code() == Code::DeadlineExceeded);
-        let may_have_begun =
-            call.accepted().is_some() || is_unknown && storing.count() * 2 > seats().count();
-        let is_safe = !may_have_begun || running * 2 > staying.len();
-        // The list of the voters may be older than another change.
-        let is_outdated = scene.seen.calls.iter().any(|other| {
-            !std::ptr::eq(other, call)
-                && other.command.changes_members()
-                && !other.is_refused()
-                && other.may_act_since(scene.seen.read_at)
-        });
-        let holds = unless(is_outdated, "the members change").map(|()| is_safe);
-        court.judge("28/removal", holds, || {
-            format!("{running} of {} voters run after it", staying.len())
-        });
-    }
+        scene.voters().filter(is_on).count()
+    };
+    let Some(running) = calls.map(running_during).max() else {
+        return;
+    };
+    let is_one_change = before.symmetric_difference(after).count() == 1;
+    let holds = unless(!is_one_change, "the members change").map(|()| running * 2 > after.len());
+    court.judge("28/removal", holds, || {
+        format!("{running} of {} voters ran after it", after.len())
+    });
 }
