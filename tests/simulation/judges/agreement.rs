@@ -9,6 +9,7 @@ use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use super::notices::time_for_lost;
 use super::scene::Scene;
+use super::users::tolerance_window;
 use crate::simulation::clients::outputs::Outputs;
 use crate::simulation::clients::seen::News;
 use crate::simulation::script::Fault;
@@ -310,7 +311,10 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
         };
         // `notices/ends` has those that lost nodes have left open.
         if is_over && time_for_lost(case, notice).is_ok() {
-            court.owe("agreement/end", (key, era), time_to_tell(case), || {
+            // A restarted node has forgotten the failures that the others still count. The alarm waits until they agree.
+            let doubt = u64::from(notice.topic == "blocked") * tolerance_window(case.file);
+            let limit = time_to_tell(case).map(|time| time + doubt);
+            court.owe("agreement/end", (key, era), limit, || {
                 format!("the notice of {key} is open, and there is no such finding")
             });
         }

@@ -5,7 +5,7 @@ use quorate::proto::v1::Phase;
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use super::scene::Scene;
-use super::users::WINDOW_CHECKS;
+use super::users::tolerance_window;
 use crate::simulation::clients::seen::Readiness;
 use crate::simulation::script::{Command, Fault, Region};
 use crate::simulation::world::inbox::Notice;
@@ -151,9 +151,8 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
             }
             "region-down" => poll.up.contains(named),
             "blocked" => {
-                // What has failed too often counts as failing until its window has passed.
                 let file = service.file();
-                let window = u64::from(file.has_tolerance) * WINDOW_CHECKS * file.interval;
+                let window = tolerance_window(file);
                 let served = scene.world.records.served(*app);
                 let mut healths = scene.world.deployments[app].during(scene.last(window));
                 poll.up.contains(file.servers)

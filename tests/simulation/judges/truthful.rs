@@ -8,7 +8,7 @@ use super::agreement::time_to_tell;
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use super::ignorance::owe_truth;
-use super::users::WINDOW_CHECKS;
+use super::users::tolerance_window;
 use super::writes::holds_late_write;
 use crate::simulation::clients::seen::Readiness;
 use crate::simulation::script::{Region, Servers};
@@ -133,8 +133,7 @@ fn judge_harm(case: &Case<'_>, court: &mut Court) {
 
 fn time_to_calm(case: &Case<'_>) -> Result<u64, Excuse> {
     unless(case.file.has("typo"), "a probe has a mistake")?;
-    let window = u64::from(case.file.has_tolerance) * WINDOW_CHECKS * case.file.interval;
-    let time = case.time_to_see(Servers::NONE)? + window;
+    let time = case.time_to_see(Servers::NONE)? + tolerance_window(case.file);
     // Where nothing fails, it does not matter what DNS answers. Only an earlier file may have had a dead address.
     if !case.health.troubled.meets(case.file.servers)
         && case

@@ -2,10 +2,15 @@
 
 use super::case::{Case, HANDOVER};
 use super::court::Excuse;
-use crate::simulation::script::{Fault, Region, Servers};
+use crate::simulation::script::{Fault, Region, Servers, ServiceFile};
 
 /// So many checks show that a server fails more often than "5 of 20" allows, or does not any more.
 pub const WINDOW_CHECKS: u64 = 22;
+
+/// For how long what has failed too often still counts as failing.
+pub fn tolerance_window(file: &ServiceFile) -> u64 {
+    u64::from(file.has_tolerance) * WINDOW_CHECKS * file.interval
+}
 
 /// A command without an answer may take effect this much later.
 const COMMAND_TIME: u64 = 5_000;
