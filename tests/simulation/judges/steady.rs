@@ -85,7 +85,9 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             .deployment
             .were_dead(own, left.at..left.at + case.file.detection() + 1_000)
             && !case.was_shaken(left.at);
-        let fills_in = decision.cause == "join" && entered != own && case.file.min_active() > 1;
+        let settings = &case.file.settings;
+        let enough = settings.value("min_up").or(settings.value("need"));
+        let fills_in = decision.cause == "join" && entered.len() < enough.unwrap_or(own.len());
         let is_clear = unless(
             (decision.cause == "failover" || fills_in) && own.len() > 1 && !were_all_down,
             "a server may never have counted as down",
