@@ -56,8 +56,11 @@ pub fn may_replace(
     };
     let known = service.delivery().record(record);
     let is_being_switched = known.is_some_and(|known| !known.is_held());
-    let has_value_that_leaves =
-        || service.dead_region_in(rrset).is_some() || service.region_left_out_in(rrset).is_some();
+    let has_value_that_leaves = || {
+        service.dead_region_in(rrset).is_some()
+            || service.region_left_out_in(rrset).is_some()
+            || service.standby_with_dead_values(rrset).is_some()
+    };
     if service.is_ours(record, rrset) || is_being_switched && has_value_that_leaves() {
         return true;
     }

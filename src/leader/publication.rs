@@ -38,7 +38,7 @@ impl<L: Log> Leader<L> {
     }
 
     /// Empty if no nameserver can show the record.
-    async fn answers(
+    pub(super) async fn answers(
         &self,
         name: &ServiceName,
         record: &Record,

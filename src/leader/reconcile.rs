@@ -8,8 +8,8 @@ use super::write::{Interruption, Obstacle, Order, TEXT_LIMIT, corrects_drift};
 use super::{Leader, Log};
 use quorate_providers::{Configured, FenceReading, Grade, Reading};
 use quorate_rules::{
-    Fence, OutsideChange, Record, RecordReport, RrSet, Sabotage, ServiceName, ServiceState,
-    TargetName, clip,
+    Fence, OutsideChange, Record, RecordReport, RegionName, RrSet, Sabotage, ServiceName,
+    ServiceState, State, TargetName, clip,
 };
 
 impl<L: Log> Leader<L> {
@@ -103,7 +103,7 @@ impl<L: Log> Leader<L> {
                             what: text,
                             region: None,
                             is_foreign: false,
-                            targets: self.found_targets(name, &reading.rrset),
+                            targets: self.targets_of_change(order, &reading).await?,
                         };
                         return Ok(RecordReport::Changed(change));
                     }
@@ -111,18 +111,49 @@ impl<L: Log> Leader<L> {
             }
             SyncStatus::Drift(what) => what,
         };
-        let (found, targets) = (
-            reading.rrset.as_ref(),
-            self.found_targets(name, &reading.rrset),
-        );
-        self.with_service(name, |_, service| OutsideChange {
+        let found = reading.rrset.as_ref();
+        let targets = self.targets_of_change(order, &reading).await?;
+        self.with_service(name, |state, service| OutsideChange {
             what: clip(&what, TEXT_LIMIT),
-            region: found.and_then(|found| service.region_set_in(record, found).cloned()),
+            region: found
+                .and_then(|found| region_of_change(state, service, record, found))
+                .cloned(),
             is_foreign: found.is_some_and(|found| !service.is_ours(record, found)),
             targets,
         })
         .map(RecordReport::Changed)
         .ok_or(Interruption::Superseded)
+    }
+
+    /// Where a changed record sends users. A late nameserver may still answer what the change has taken out.
+    async fn targets_of_change(
+        &self,
+        order: Order<'_>,
+        reading: &Reading,
+    ) -> Result<Vec<TargetName>, Interruption> {
+        let (name, record) = (order.service, order.record);
+        if !self
+            .log
+            .with_state(|state| state.version().number.logs_found_targets())
+        {
+            return Ok(vec![]);
+        }
+        let asking = Box::pin(self.answers(name, record, order.rrset));
+        let replies = self
+            .unless_superseded(name, order.fence.epoch, asking)
+            .await?;
+        let answered = self.with_service(name, |_, service| {
+            let regions = service.config().regions.iter();
+            let values = regions
+                .filter_map(|region| region.values.get(&record.rtype))
+                .flatten()
+                .filter(|value| replies.iter().any(|reply| reply.line.has(value)));
+            RrSet {
+                ttl: record.ttl,
+                values: values.cloned().collect(),
+            }
+        });
+        Ok(self.found_targets(name, reading.rrset.iter().chain(&answered)))
     }
 
     /// Where records that were read send users, as far as the log can say that.
@@ -160,6 +191,21 @@ impl<L: Log> Leader<L> {
                 provider.writes_atomically(record),
                 reading,
             )
+    }
+}
+
+/// Only the targets of a change tell a standby's dead servers from the standby, and earlier cluster versions log none.
+fn region_of_change<'s>(
+    state: &State,
+    service: &'s ServiceState,
+    record: &Record,
+    found: &RrSet,
+) -> Option<&'s RegionName> {
+    let region = service.region_set_in(record, found);
+    if state.version().number.logs_found_targets() {
+        region.or_else(|| service.standby_with_dead_values(found))
+    } else {
+        region
     }
 }
 

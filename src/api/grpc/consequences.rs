@@ -217,7 +217,12 @@ pub(super) fn of_service(
     }
     let ended = ended_holds(state, old, &after);
     let remaining = match after.services().get(name) {
-        Some(new) if lifts_hold(action) => holds::in_force(&after, new),
+        Some(new) if lifts_hold(action) => {
+            let mut remaining = holds::in_force(&after, new);
+            let first = moves.iter().find(|coming| is_news(coming));
+            remaining.extend(first.and_then(|coming| holds::foreign_values(old, &coming.to)));
+            remaining
+        }
         Some(new) if matches!(action, Action::Intervene { .. }) => {
             Vec::from_iter(holds::blocking_rule(&after, new))
         }

@@ -2,7 +2,8 @@
 
 use quorate_proto::v1::Hold;
 use quorate_rules::{
-    Freeze, NextMove, RolloutStatus, ServiceState, StepHold, StepWait, Window, instant,
+    DriftPolicy, Freeze, NextMove, OutsideChange, Placement, RolloutStatus, Rule, ServiceState,
+    StepHold, StepWait, TargetName, Window, instant,
 };
 use quorate_telling::ClusterState;
 
@@ -89,6 +90,30 @@ pub(super) fn in_force(state: &ClusterState, service: &ServiceState) -> Vec<Hold
         .into_iter()
         .chain(open.map(|each| window(state, service, each)))
         .collect()
+}
+
+/// Values that others wrote, if the move to this placement would not overwrite them.
+pub(super) fn foreign_values(service: &ServiceState, to: &Placement) -> Option<Hold> {
+    let leaves = |target: &TargetName| {
+        let is_left_out = |address| to.dropped_in(&target.region).contains(&address);
+        !service.is_live(&target.region) && !to.has(&target.region)
+            || target.server.is_some_and(is_left_out)
+    };
+    let stays = |change: &OutsideChange| {
+        change.is_foreign && change.region.is_none() && !change.targets.iter().any(leaves)
+    };
+    let config = service.config();
+    if config.policy.drift == DriftPolicy::Correct || !service.delivery().changes().any(stays) {
+        return None;
+    }
+    let detail = format!(
+        "values that somebody wrote into a record: see `quoratectl explain {}`",
+        config.name
+    );
+    Some(Hold {
+        subject: Some(Rule::Drift.to_string()),
+        ..hold("rule", Some(service), detail)
+    })
 }
 
 /// The rule that keeps a switch with steps from its fence.

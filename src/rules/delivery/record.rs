@@ -293,7 +293,8 @@ impl RecordDelivery {
         self.behind_since
     }
 
-    pub(crate) fn regions_under_way(&self) -> impl Iterator<Item = &RegionName> {
+    /// Those of superseded decisions whose writes may have been applied.
+    pub fn regions_under_way(&self) -> impl Iterator<Item = &RegionName> {
         self.under_way.iter()
     }
 

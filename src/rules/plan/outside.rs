@@ -43,6 +43,7 @@ impl<'a> Planner<'a> {
             service.verdict(region) == Verdict::Down
                 || !service.dropped_in(region).is_empty()
                 || service.config().region(region).is_none()
+                || service.has_found_only_dead(region)
         };
         let dead = answered.iter().copied().filter(is_dead);
         let dead = dead.min_by_key(|dead| service.was_restored(dead));

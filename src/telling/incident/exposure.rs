@@ -21,8 +21,14 @@ pub(crate) fn sends_users_to(
 ) -> bool {
     let is_placed = service.placement().is_some_and(|it| it.has(region));
     let answers_it = |record: &RecordDelivery| {
-        if let Some(set_to) = record.change().and_then(|change| change.region.as_ref()) {
-            return set_to == region;
+        if let Some(change) = record.change() {
+            if let Some(set_to) = &change.region {
+                return set_to == region;
+            }
+            // The change has replaced what the provider held. Only a later write can add to its targets.
+            if !change.targets.is_empty() {
+                return is_placed || record.regions_under_way().any(|its| its == region);
+            }
         }
         is_placed
             || !has_left_past(service, record, version, now)

@@ -90,10 +90,15 @@ impl ClusterState {
         };
         explanation.conclusion += &self.describe_cause(service);
         explanation.conclusion += &self.describe_placement(service);
-        if service.is_only_observed() {
+        if service.config().observe_only {
             explanation
                 .conclusion
                 .push_str(" Quorate only observes this service: nothing is written.");
+        } else if service.is_unconfirmed() && service.config().has_records() {
+            explanation.conclusion += &format!(
+                " Nothing is written until a person confirms the restore: `{}`.",
+                Advice::UnfreezeCluster
+            );
         }
         if !service.config().has_records() {
             explanation.conclusion.push_str(if service.is_unconfirmed() {

@@ -2,7 +2,7 @@
 
 use quorate_rules::{
     Intent, LeftToPerson, NoWrites, Phase, RegionName, Rule, Sentence, ServiceState, Stalled,
-    State, Subject, Verdict,
+    State, Subject, TargetName, Verdict,
 };
 
 use crate::state::ClusterState;
@@ -115,6 +115,10 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
     }
     let intent = intent_to_explain(rules, service, None);
     match intent.and_then(|intent| blocked_by(&forecast_rules(rules, service, &intent))) {
+        // Somebody has taken the users away by hand.
+        Some(_) if service.delivery().lacks(&TargetName::region(active)) => {
+            status_of_servers(rules, service)
+        }
         Some(rule) => FailoverStatus::Blocked(rule),
         None => FailoverStatus::Due,
     }

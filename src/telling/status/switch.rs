@@ -1,6 +1,6 @@
 //! A switch in words.
 
-use quorate_rules::{Cause, Departure, RegionName, Rule, ServiceName, Switch};
+use quorate_rules::{Cause, Departure, RegionName, Rule, ServiceName, Switch, Verdict};
 
 /// The switch in an operator's words: `failover app: eu-west-3 -> us-east-1 (3 of 3 sites report eu-west-3 down)`.
 pub fn describe_switch(switch: &Switch, service: &ServiceName) -> String {
@@ -26,7 +26,7 @@ pub fn describe_switch(switch: &Switch, service: &ServiceName) -> String {
                 tally.down, tally.sites
             ))
         });
-    let (word, mut reason) = wording(&switch.cause, &switch.to, outage.unwrap_or_default());
+    let (word, mut reason) = wording(switch, outage.unwrap_or_default());
     if let Some(why) = switch.evidence.last_resort() {
         reason += &format!("; {why}");
     }
@@ -41,8 +41,14 @@ pub fn describe_switch(switch: &Switch, service: &ServiceName) -> String {
     format!("{word} {service}: {route} ({reason})")
 }
 
-/// The verb and the reason in the description of a switch to `to`. `outage` says who reports the old region down or degraded.
-fn wording(cause: &Cause, to: &RegionName, outage: String) -> (&'static str, String) {
+/// The verb and the reason in the description of a switch. `outage` says who reports the old region down or degraded.
+fn wording(switch: &Switch, outage: String) -> (&'static str, String) {
+    let Switch { cause, to, .. } = switch;
+    let was_up = |region: &RegionName| {
+        let evidence = switch.evidence.get();
+        let seen = evidence.regions.get(region);
+        seen.is_some_and(|seen| seen.tally.verdict() == Verdict::Up)
+    };
     let requested = match (cause.by(), cause.reason()) {
         (by, "") => format!("requested by {by}"),
         (by, reason) => format!("requested by {by}: {reason}"),
@@ -97,7 +103,7 @@ fn wording(cause: &Cause, to: &RegionName, outage: String) -> (&'static str, Str
         Cause::Leave { .. } => ("leave", outage),
         Cause::Join { region } => ("join", format!("{region} is up")),
         Cause::Addresses { .. } => ("addresses of", outage),
-        Cause::Restore { changed_to } if changed_to == to => (
+        Cause::Restore { changed_to } if changed_to == to || was_up(changed_to) => (
             "restore",
             "the record was changed to an address that is down".into(),
         ),

@@ -75,8 +75,7 @@ pub enum StepHold {
     Approval {
         service: ServiceName,
         to: RegionName,
-        /// The region that the switch leads to, if that has died since.
-        dead_end: Option<RegionName>,
+        dead_end: Option<DeadEnd>,
         may_abort: bool,
     },
     #[error(
@@ -103,7 +102,7 @@ pub enum StepHold {
         service: ServiceName,
         step: StepName,
         why: String,
-        dead_end: Option<RegionName>,
+        dead_end: Option<DeadEnd>,
     },
     #[error(
         "nothing is fenced yet, because {why}; the switch goes on once that is mended, and `quoratectl switch abort {service}` calls it off"
@@ -129,10 +128,24 @@ pub enum StepHold {
         step: StepName,
         from: RegionName,
         why: WriterObstacle,
-        dead_end: Option<RegionName>,
+        dead_end: Option<DeadEnd>,
     },
     #[error("traffic has moved, but {why}; see `quoratectl watchdog list {service}`")]
     NoCommit { service: ServiceName, why: NoWrites },
+}
+
+/// The region that a switch leads to has died.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeadEnd {
+    pub(super) region: RegionName,
+    pub(super) detour: Option<Detour>,
+}
+
+/// A region that is up, and to which a person can take the traffic without an override.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Detour {
+    Back(RegionName),
+    Onward(RegionName),
 }
 
 impl StepHold {
@@ -164,12 +177,22 @@ fn way_on(
 }
 
 /// What comes before the advice to go on. After its fence, no rule keeps a switch from a dead region.
-fn repair_first(service: &ServiceName, dead_end: Option<&RegionName>) -> String {
-    dead_end.map_or_else(String::new, |region| {
-        format!(
-            "{region} is down and cannot serve users, so repair it first (`quoratectl verdict get {service}`); after that, "
-        )
-    })
+fn repair_first(service: &ServiceName, dead_end: Option<&DeadEnd>) -> String {
+    let Some(DeadEnd { region, detour }) = dead_end else {
+        return String::new();
+    };
+    let detour = match detour {
+        Some(Detour::Back(to)) => {
+            format!("return to {to} with `quoratectl switch abort {service}`, or ")
+        }
+        Some(Detour::Onward(to)) => {
+            format!("go to {to} with `quoratectl switch start {service} --to {to}`, or ")
+        }
+        None => String::new(),
+    };
+    format!(
+        "{region} is down and cannot serve users, so {detour}repair {region} first (`quoratectl verdict get {service}`); after that, "
+    )
 }
 
 fn or_abort(service: &ServiceName, may_abort: bool) -> String {

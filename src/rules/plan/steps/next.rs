@@ -14,8 +14,9 @@ use crate::model::step::{InOutage, Promotion, StepPhase, Work};
 use crate::plan::moves::Moves;
 use crate::plan::steps::commits::{COMMIT_TTL, NoWrites};
 use crate::plan::steps::moves::{
-    Advance, ELECTION_DOUBT, NextMove, StepHold, StepWait, WATCHDOG_PATIENCE,
+    Advance, DeadEnd, Detour, ELECTION_DOUBT, NextMove, StepHold, StepWait, WATCHDOG_PATIENCE,
 };
+use crate::reports::verdict::Verdict;
 use crate::service::grants::{LeaseKind, NoLease};
 use crate::service::state::ServiceState;
 use crate::writer::lease::with_margin;
@@ -48,12 +49,32 @@ impl<'a> Sequencer<'a> {
     }
 
     /// The region of the pending switch, if none of its servers can take users. The last verdicts count, so that no election hides it.
-    fn dead_end(&self) -> Option<RegionName> {
+    fn dead_end(&self) -> Option<DeadEnd> {
         let to = &self.service.pending()?.to;
         let mut servers = self.service.address_verdicts(to);
         let is_dead = self.service.down_since(to).is_some()
             && servers.all(|(_, verdict)| verdict.down_since().is_some());
-        is_dead.then(|| to.clone())
+        is_dead.then(|| DeadEnd {
+            region: to.clone(),
+            detour: self.detour(),
+        })
+    }
+
+    /// Before the fence, the leader withdraws or replaces such a switch by itself.
+    fn detour(&self) -> Option<Detour> {
+        let service = self.service;
+        if !service.is_fenced() {
+            return None;
+        }
+        let is_up = |region: &RegionName| service.verdict(region) == Verdict::Up;
+        if let Some(back) = service.abort_target().ok().filter(is_up) {
+            return Some(Detour::Back(back));
+        }
+        let is_open = |region: &&RegionName| {
+            let overrides = self.checks.overrides_for(region, false);
+            is_up(region) && overrides.is_some_and(|overrides| overrides.is_empty())
+        };
+        service.others().find(is_open).cloned().map(Detour::Onward)
     }
 
     /// When `promote_after` is over, if it applies to this automatic switch.
