@@ -22,20 +22,16 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     let death = alive
         .and_then(|place| case.deployment.history.get(place + 1))
         .map(|(at, _)| *at);
-    let table_deaths = case
-        .world
-        .faults
-        .times(|fault| *fault == Fault::TableDown(from))
-        .filter(|time| time.contains(&decision.at));
     // A region can be down while some of its servers write. The bound covers only the time before the outage.
     let mut polls = case.service.polls.iter();
     let last_not_down =
         polls.rfind(|poll| poll.asked < decision.at && !poll.down.meets(from.servers()));
-    let last_write = table_deaths
-        .map(|time| time.start)
-        .chain(death)
+    let last_attempt = death
+        .into_iter()
         .chain(last_not_down.map(|poll| poll.asked))
         .fold(decision.at, u64::min);
+    let faults = &case.world.faults;
+    let last_write = faults.last_without(last_attempt, |fault| *fault == Fault::TableDown(from));
     let lost = last_write.saturating_sub(case.world.replicated_until(from, decision.at));
 
     let is_clear = case.has_right_clocks().and(case.has_same_file(decision.at));

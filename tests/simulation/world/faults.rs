@@ -69,6 +69,17 @@ impl Faults {
             .map(|(_, time)| time)
     }
 
+    /// The last moment until `time` without such a fault. One spell may continue another.
+    pub fn last_without(&self, mut time: u64, is_meant: impl Fn(&Fault) -> bool) -> u64 {
+        while let Some(spell) = self
+            .times(&is_meant)
+            .find(|spell| spell.start < time && time < spell.end)
+        {
+            time = spell.start;
+        }
+        time
+    }
+
     /// Whether such a fault was active at any time since then.
     pub fn any_since(&self, then: u64, is_meant: impl Fn(&Fault) -> bool) -> bool {
         self.times(is_meant).any(|time| time.end >= then)

@@ -40,15 +40,9 @@ impl World {
 
     /// At this time, the other regions have what `source` had acknowledged until the result, and nothing else.
     pub fn replicated_until(&self, source: Region, time: u64) -> u64 {
-        let stops = self
-            .faults
-            .times(|fault| [Fault::ReplicationStalls, Fault::TableDown(source)].contains(fault));
-        let stopped = stops
-            .filter(|stop| stop.contains(&time))
-            .map(|stop| stop.start)
-            .min();
-        stopped
-            .unwrap_or(time)
+        let stops = [Fault::ReplicationStalls, Fault::TableDown(source)];
+        self.faults
+            .last_without(time, |fault| stops.contains(fault))
             .saturating_sub(self.replication_delay())
     }
 }
