@@ -219,11 +219,18 @@ impl Judge<'_> {
         {
             return Some("a blind node reports no region down");
         }
+        let before = self.placement_before();
+        let dropped = before.excused_in(&region.name);
+        // A new file may keep only servers that the records had left out. The opinion then rests on no run.
+        let unknown = region.probes.iter().map(|_| Opinion::Unknown);
+        if region.opinion_apart_from(unknown, dropped, &evidence.absent) == Opinion::Up
+            && vote.opinion == Opinion::Up
+        {
+            return None;
+        }
         if vote.runs.iter().any(|run| run.term != authorised.term) {
             return Some("a run of another term was counted");
         }
-        let before = self.placement_before();
-        let dropped = before.excused_in(&region.name);
         if region.opinion_apart_from(
             self.possible_opinions(region, vote, vote.opinion),
             dropped,
@@ -497,9 +504,11 @@ impl Judge<'_> {
             authorised,
             ..
         } = self.switch;
-        // After a restore, a removal or another mode, no region is active. The records are adopted, unless a person is faster.
+        // After a restore, a removal or another mode, no region is active. The records are adopted, unless a person is faster,
+        // or a reading that the leader took while it only observed them.
         let adopts = *cause == Cause::Adopt;
-        let begins_anew = adopts || from.is_none() && matches!(cause, Cause::Manual { .. });
+        let begins_anew =
+            adopts || from.is_none() && matches!(cause, Cause::Manual { .. } | Cause::Outside);
         let is_restored = begins_anew && epoch.incarnation() > before.epoch.incarnation();
         // A person may continue above a fence that was ahead.
         let is_next = if adopts || is_restored || cause.overrides(Rule::Drift) {
