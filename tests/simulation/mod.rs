@@ -40,7 +40,7 @@ use std::time::{Duration, Instant};
 use quorate::rules::Sabotage;
 
 use self::judges::known::KNOWN_FAULTS;
-use self::script::Script;
+use self::library::Entry;
 
 /// The allocator of `quorated`. It also makes a world quicker.
 #[global_allocator]
@@ -113,31 +113,38 @@ fn more_worlds_have_only_known_faults() {
     explore::require_no_surprise(&explore::explore(2..=15), 0);
 }
 
-fn check_scripts(is_chosen: fn(&Script) -> bool) {
-    let subjects = library::subjects()
-        .into_iter()
-        .filter(|subject| !["controls", "known_faults"].contains(&subject.as_str()));
-    let entries: Vec<_> = subjects
-        .flat_map(|subject| library::read(&subject))
-        .filter(|entry| is_chosen(&entry.script))
-        .collect();
-    assert!(
-        entries.iter().all(|entry| entry.script.fails.is_none()),
-        "only controls and known faults may fail"
-    );
-    library::check(entries);
+/// So many scripts of each subject are in the first tier. New ones come last, so they do not make it longer.
+const FIRST_SCRIPTS: usize = 8;
+
+/// The scripts of the first tier, and the others.
+fn scripts_by_tier() -> (Vec<Entry>, Vec<Entry>) {
+    let (mut first, mut later) = (vec![], vec![]);
+    for subject in library::subjects() {
+        if ["controls", "known_faults"].contains(&subject.as_str()) {
+            continue;
+        }
+        let mut entries = library::read(&subject);
+        assert!(
+            entries.iter().all(|entry| entry.script.fails.is_none()),
+            "only controls and known faults may fail"
+        );
+        // Heartbeats make a second of three voters five times as costly as one of a single voter.
+        let cheap = entries.extract_if(.., |entry| entry.script.voters() == 1);
+        first.extend(cheap.take(FIRST_SCRIPTS));
+        later.append(&mut entries);
+    }
+    (first, later)
 }
 
 #[test]
-fn scripts_with_one_voter_pass() {
-    check_scripts(|script| script.voters() == 1);
+fn the_first_scripts_pass() {
+    library::check(scripts_by_tier().0);
 }
 
-/// Heartbeats make a second of three voters five times as costly as one of a single voter.
 #[test]
 #[ignore = "tier: changed"]
-fn scripts_with_several_voters_pass() {
-    check_scripts(|script| script.voters() > 1);
+fn the_other_scripts_pass() {
+    library::check(scripts_by_tier().1);
 }
 
 #[test]
