@@ -275,8 +275,10 @@ fn moved(survey: &Survey<'_>) -> Option<Finding> {
     });
     // Until the decision is published, users may get a third region, even one that the file no longer has.
     let mut others = service.others().filter(|region| !placement.has(region));
+    let mut found = service.delivery().found_targets();
     let has_arrived = is_published(service, state.version().number, state.log_time())
         && !service.has_foreign_values()
+        && found.all(|target| target.is_in(placement))
         && placement.regions().all(|region| is_answered(&region))
         && !others.any(|region| is_answered(&region));
     let text = if has_arrived {
