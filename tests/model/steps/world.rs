@@ -529,8 +529,19 @@ impl World {
             hold,
             Some(StepHold::Approval { .. } | StepHold::Failed { .. })
         );
+        // A way round a dead region would be refused until the nodes have reported again, so it is not advised meanwhile.
+        let without_detour = |mut hold: Option<StepHold>| {
+            let has_dead_end = match &mut hold {
+                Some(StepHold::Approval { dead_end, .. } | StepHold::Failed { dead_end, .. }) => {
+                    dead_end.take().is_some()
+                }
+                _ => false,
+            };
+            (hold, has_dead_end)
+        };
+        let after = self.state.sequencer(self.app()).step_hold();
         require(
-            !must_last || self.state.sequencer(self.app()).step_hold() == hold,
+            !must_last || without_detour(after) == without_detour(hold),
             "17: an election ends an alarm",
         )
     }
