@@ -113,7 +113,7 @@ fn more_worlds_have_only_known_faults() {
     explore::require_no_surprise(&explore::explore(2..=15), 0);
 }
 
-/// So many scripts of each subject are in the first tier. New ones come last, so they do not make it longer.
+/// So many scripts of each subject are in the first tier. That bounds its time, however many are added.
 const FIRST_SCRIPTS: usize = 8;
 
 /// The scripts of the first tier, and the others.

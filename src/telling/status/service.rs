@@ -113,10 +113,13 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
     if service.pending().is_some() {
         return FailoverStatus::Due;
     }
+    let is_dead_with_users = |region: &RegionName| {
+        !service.is_live(region) && !service.delivery().lacks(&TargetName::region(region))
+    };
     let intent = intent_to_explain(rules, service, None);
     match intent.and_then(|intent| blocked_by(&forecast_rules(rules, service, &intent))) {
         // Somebody has taken the users away by hand.
-        Some(_) if service.delivery().lacks(&TargetName::region(active)) => {
+        Some(_) if !service.active_regions().any(is_dead_with_users) => {
             status_of_servers(rules, service)
         }
         Some(rule) => FailoverStatus::Blocked(rule),
