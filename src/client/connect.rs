@@ -284,11 +284,20 @@ impl Session {
                     .map(|(asked, _)| asked.node.clone()),
             );
             let give_up_at =
-                *give_up_at.get_or_insert_with(|| Instant::now() + ELECTION.min(self.timeout));
+                *give_up_at.get_or_insert_with(|| Instant::now() + self.wait_for_leader(kind));
             if next.is_empty() || Instant::now() >= give_up_at {
                 return Err(no_answer(kind, &attempts));
             }
             sleep(ELECTION_PAUSE).await;
+        }
+    }
+
+    /// A raised timeout says that the cluster is slow, and then so are its elections.
+    fn wait_for_leader(&self, kind: Kind) -> Duration {
+        if kind == Kind::Write && self.timeout > DEFAULT_TIMEOUT {
+            self.timeout
+        } else {
+            ELECTION.min(self.timeout)
         }
     }
 

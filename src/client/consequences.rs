@@ -22,7 +22,13 @@ pub fn describe(consequences: &Consequences) -> String {
     let mut groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for coming in &consequences.moves {
         let seconds = coming.due_in_ms.div_ceil(1_000);
-        let when = describe_wait(coming, seconds);
+        let holds_it =
+            |hold: &Hold| hold.kind == "rule" && hold.service.as_ref() == Some(&coming.service);
+        let when = if seconds == 0 && consequences.remaining.iter().any(holds_it) {
+            "once that no longer holds it".to_owned()
+        } else {
+            describe_wait(coming, seconds)
+        };
         groups
             .entry((
                 seconds,
@@ -89,4 +95,30 @@ pub fn update(shown: &mut Option<Consequences>, actual: Option<Consequences>) ->
     omit(&mut news, shown.as_ref());
     *shown = actual;
     describe(&news)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_move_that_a_rule_holds_does_not_come_at_once() {
+        let coming = |service: &str| ComingMove {
+            service: service.to_owned(),
+            placement: "us".to_owned(),
+            cause: "failover".to_owned(),
+            ..ComingMove::default()
+        };
+        let text = describe(&Consequences {
+            remaining: vec![Hold {
+                kind: "rule".to_owned(),
+                service: Some("app".to_owned()),
+                ..Hold::default()
+            }],
+            moves: vec![coming("app"), coming("shop")],
+            ..Consequences::default()
+        });
+        assert!(text.contains("app: traffic then goes to us once that no longer holds it"));
+        assert!(text.contains("shop: traffic then goes to us at once"));
+    }
 }

@@ -200,7 +200,7 @@ impl Rehearsal<'_> {
                 _ => Finding::fail(
                     SWITCH,
                     "the record is not adopted yet",
-                    "`quoratectl explain SERVICE` says why",
+                    format!("`quoratectl explain {}` says why", self.intent.service),
                 ),
             },
         )
@@ -447,13 +447,18 @@ fn rule(result: &RuleResult, intent: &Intent) -> Finding {
     }
     let hint = match result.rule {
         _ if result.clears_at.is_some() => "it passes by itself".to_owned(),
-        Rule::Frozen => {
-            "`quoratectl unfreeze SERVICE`, or without a name for the whole cluster, once you know why it was frozen"
-                .to_owned()
+        Rule::Frozen => format!(
+            "`quoratectl unfreeze {}`, or without a name for the whole cluster, once you know why it was frozen",
+            intent.service
+        ),
+        Rule::CandidateUp | Rule::CandidateClean => {
+            "repair the region, or drill another with --to".to_owned()
         }
-        Rule::CandidateUp | Rule::CandidateClean => "repair the region, or drill another with --to".to_owned(),
         // A person who rehearses wants no switch, least of all one against a rule.
-        _ => format!("`quoratectl explain {} --to {}` says more", intent.service, intent.to),
+        _ => format!(
+            "`quoratectl explain {} --to {}` says more",
+            intent.service, intent.to
+        ),
     };
     let detail = match result.outcome {
         RuleOutcome::Unknown => format!(

@@ -117,10 +117,17 @@ impl RecordInspection<'_> {
                 let is_behind = |service: &ServiceState| {
                     service.open().is_some() && service.is_ours(self.record, found)
                 };
+                let name = self
+                    .service
+                    .map_or("SERVICE", |it| it.config().name.as_str());
                 let hint = if self.service.is_some_and(is_behind) {
-                    "the leader has not written it yet, and tries again by itself; `quoratectl switch show SERVICE` says what is left"
+                    format!(
+                        "the leader has not written it yet, and tries again by itself; `quoratectl switch show {name}` says what is left"
+                    )
                 } else {
-                    "find out who changed it; `quoratectl verdict get SERVICE` says what Quorate does about it"
+                    format!(
+                        "find out who changed it; `quoratectl explain {name}` says what Quorate does about it"
+                    )
                 };
                 let detail = format!("answers {found}, the cluster's state says {desired}");
                 Finding::fail(subject::RECORD, detail, hint)
@@ -259,7 +266,10 @@ impl RecordInspection<'_> {
                             fence.epoch,
                             service.epoch()
                         ),
-                        "wait for the next reconciliation; if it stays, somebody restored an old zone or old nodes: see `quoratectl explain SERVICE`",
+                        format!(
+                            "wait for the next reconciliation; if it stays, somebody restored an old zone or old nodes: see `quoratectl explain {}`",
+                            service.config().name
+                        ),
                     )
                 }
                 _ => Finding::pass(subject::FENCE, format!("ours, epoch {}", fence.epoch)),
@@ -311,13 +321,6 @@ impl RecordInspection<'_> {
                 writes_atomically,
                 &reading,
             );
-        let hint = match &reading.fence {
-            FenceReading::Present(fence) if fence.cluster != *self.cluster => NOT_OURS,
-            FenceReading::Unreadable(_) => NOT_OURS,
-            FenceReading::Present(_) | FenceReading::Absent => {
-                "to overwrite it: `quoratectl switch start SERVICE --to REGION --override drift`"
-            }
-        };
         let fence_place = &self.inspector.fence_place(self.record);
         let desired = DesiredRecord {
             record: self.record,
@@ -354,7 +357,12 @@ impl RecordInspection<'_> {
                 ),
                 "another cluster with this id writes the record, or this cluster's store is an old one",
             ),
-            WriteDecision::Conflict(why) => Finding::fail(WRITE, why, hint),
+            WriteDecision::Conflict(why) => Finding::fail(WRITE, why, NOT_OURS),
+            WriteDecision::Changed(why) => {
+                let name = &service.config().name;
+                let hint = format!("`quoratectl explain {name}` says how to overwrite it");
+                Finding::fail(WRITE, why, hint)
+            }
         })
     }
 }

@@ -3,7 +3,7 @@
 use super::Lease;
 use quorate_providers::{ConditionalWrite, FenceReading, Reading};
 use quorate_rules::{
-    ClusterId, Epoch, Fence, Record, RecordDelivery, RrSet, Sabotage, ServiceState, clip,
+    ClusterId, Epoch, Fence, Record, RecordDelivery, RrSet, Sabotage, ServiceState, State, clip,
 };
 
 /// Whether the leader of `term` may act: only after a quorum confirmed it as the leader of exactly this term.
@@ -20,8 +20,10 @@ pub enum WriteDecision {
     Write(Box<ConditionalWrite>),
     /// Nothing: the record carries this later epoch of the same cluster.
     Superseded(Epoch),
-    /// Nothing until a person decides: the record belongs to others, or was changed outside Quorate.
+    /// Nothing until a person decides: the record belongs to others.
     Conflict(String),
+    /// Nothing until a person has it overwritten: the values were changed outside Quorate.
+    Changed(String),
 }
 
 /// How a record must be, and what may be overwritten for it.
@@ -56,11 +58,8 @@ pub fn may_replace(
     };
     let known = service.delivery().record(record);
     let is_being_switched = known.is_some_and(|known| !known.is_held());
-    let has_value_that_leaves = || {
-        service.dead_region_in(rrset).is_some()
-            || service.region_left_out_in(rrset).is_some()
-            || service.standby_with_dead_values(rrset).is_some()
-    };
+    let has_value_that_leaves =
+        || service.dead_region_in(rrset).is_some() || service.region_left_out_in(rrset).is_some();
     if service.is_ours(record, rrset) || is_being_switched && has_value_that_leaves() {
         return true;
     }
@@ -74,6 +73,18 @@ pub fn may_replace(
     let is_inherited = fence.epoch.incarnation() < service.epoch().incarnation()
         && service.answered_part(&[(record, Some(rrset))]).is_some();
     fence.cluster == *cluster && (is_late_write || is_interrupted || is_inherited)
+}
+
+/// Whether a switch finds the record with nothing but dead servers of a standby, which it may overwrite too.
+pub(super) fn corrects_dead_standby(
+    state: &State,
+    service: &ServiceState,
+    record: &Record,
+    found: &Reading,
+) -> bool {
+    let known = service.delivery().record(record);
+    let standby = |rrset| state.placer(service).standby_with_dead_values(rrset);
+    known.is_some_and(|known| !known.is_held()) && found.rrset.as_ref().and_then(standby).is_some()
 }
 
 /// Why the cluster and incarnation of `ours` must not write the record: somebody else's fence, or a text that is not a fence.
@@ -133,9 +144,8 @@ pub fn decide_write(desired: DesiredRecord<'_>, found: Reading) -> WriteDecision
     }
     match &found.rrset {
         Some(other) if !may_replace && other.values != rrset.values => {
-            WriteDecision::Conflict(format!(
-                "{record} answers {other}, which are not the values of one region: it was changed outside Quorate; \
-             `quoratectl switch start SERVICE --to REGION --override drift` overwrites it"
+            WriteDecision::Changed(format!(
+                "{record} answers {other}, which are not the values of one region: it was changed outside Quorate"
             ))
         }
         _ => WriteDecision::Write(Box::new(ConditionalWrite {
@@ -206,7 +216,7 @@ mod tests {
                 Some(&old),
                 ours(6),
                 false,
-                "conflict",
+                "changed",
             ),
             (
                 "another cluster's",
@@ -254,12 +264,10 @@ mod tests {
                 WriteDecision::InSync => "in sync",
                 WriteDecision::Superseded(_) => "superseded",
                 WriteDecision::Conflict(why) => {
-                    assert!(
-                        name == "changed outside Quorate" || why.contains(fence_place),
-                        "{name}: {why}"
-                    );
+                    assert!(why.contains(fence_place), "{name}: {why}");
                     "conflict"
                 }
+                WriteDecision::Changed(_) => "changed",
                 WriteDecision::Write(change) => {
                     assert_eq!(change.expected, found, "{name}: from what was read");
                     assert_eq!((&change.rrset, &change.fence), (&new, &fence), "{name}");

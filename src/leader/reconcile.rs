@@ -8,7 +8,7 @@ use super::write::{Interruption, Obstacle, Order, TEXT_LIMIT, corrects_drift};
 use super::{Leader, Log};
 use quorate_providers::{Configured, FenceReading, Grade, Reading};
 use quorate_rules::{
-    Fence, OutsideChange, Record, RecordReport, RegionName, RrSet, Sabotage, ServiceName,
+    Action, Fence, OutsideChange, Record, RecordReport, RegionName, RrSet, Sabotage, ServiceName,
     ServiceState, State, TargetName, clip,
 };
 
@@ -104,6 +104,7 @@ impl<L: Log> Leader<L> {
                             region: None,
                             is_foreign: false,
                             targets: self.targets_of_change(order, &reading).await?,
+                            is_elsewhere: false,
                         };
                         return Ok(RecordReport::Changed(change));
                     }
@@ -111,17 +112,70 @@ impl<L: Log> Leader<L> {
             }
             SyncStatus::Drift(what) => what,
         };
-        let found = reading.rrset.as_ref();
-        let targets = self.targets_of_change(order, &reading).await?;
-        self.with_service(name, |state, service| OutsideChange {
-            what: clip(&what, TEXT_LIMIT),
-            region: found
-                .and_then(|found| region_of_change(state, service, record, found))
-                .cloned(),
-            is_foreign: found.is_some_and(|found| !service.is_ours(record, found)),
-            targets,
+        let change = self.describe_change(order, &reading, &what).await?;
+        Ok(RecordReport::Changed(change))
+    }
+
+    /// Logs the values that refuse a write, because alarms follow what users get.
+    pub(super) async fn note_refusal(
+        &self,
+        order: Order<'_>,
+        reading: &Reading,
+        why: &str,
+    ) -> Result<(), Interruption> {
+        let (name, record) = (order.service, order.record);
+        let (Some(found), true) = (&reading.rrset, self.logs_found_targets()) else {
+            return Ok(());
+        };
+        let what = format!("{record} answers {found}, not {}", order.rrset);
+        let change = self.describe_change(order, reading, &what).await?;
+        let is_news = self.service_is(name, |service| {
+            let known = service.delivery().record(record);
+            known.is_some_and(|known| !known.is_held() && known.change() != Some(&change))
+        });
+        if is_news {
+            // A change takes the place of the record's error.
+            let reports = [RecordReport::Changed(change), failed(Obstacle::new(why))];
+            let action = Action::Delivery {
+                service: name.clone(),
+                epoch: order.fence.epoch,
+                reports: reports.map(|report| (record.clone(), report)).into(),
+            };
+            self.propose(action).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn logs_found_targets(&self) -> bool {
+        self.log
+            .with_state(|state| state.version().number.logs_found_targets())
+    }
+
+    async fn describe_change(
+        &self,
+        order: Order<'_>,
+        reading: &Reading,
+        what: &str,
+    ) -> Result<OutsideChange, Interruption> {
+        let (found, record) = (reading.rrset.as_ref(), order.record);
+        let targets = self.targets_of_change(order, reading).await?;
+        self.with_service(order.service, |state, service| {
+            let is_foreign = found.is_some_and(|found| !service.is_ours(record, found));
+            // The former values of a dead region are no targets, and harm users all the same.
+            let is_elsewhere = state.version().number.logs_found_targets()
+                && is_foreign
+                && targets.is_empty()
+                && found.is_some_and(|found| service.dead_region_in(found).is_none());
+            OutsideChange {
+                what: clip(what, TEXT_LIMIT),
+                region: found
+                    .and_then(|found| region_of_change(state, service, record, found))
+                    .cloned(),
+                is_foreign,
+                targets,
+                is_elsewhere,
+            }
         })
-        .map(RecordReport::Changed)
         .ok_or(Interruption::Superseded)
     }
 
@@ -132,10 +186,7 @@ impl<L: Log> Leader<L> {
         reading: &Reading,
     ) -> Result<Vec<TargetName>, Interruption> {
         let (name, record) = (order.service, order.record);
-        if !self
-            .log
-            .with_state(|state| state.version().number.logs_found_targets())
-        {
+        if !self.logs_found_targets() {
             return Ok(vec![]);
         }
         let asking = Box::pin(self.answers(name, record, order.rrset));
@@ -196,14 +247,14 @@ impl<L: Log> Leader<L> {
 
 /// Only the targets of a change tell a standby's dead servers from the standby, and earlier cluster versions log none.
 fn region_of_change<'s>(
-    state: &State,
+    state: &'s State,
     service: &'s ServiceState,
     record: &Record,
     found: &RrSet,
 ) -> Option<&'s RegionName> {
     let region = service.region_set_in(record, found);
     if state.version().number.logs_found_targets() {
-        region.or_else(|| service.standby_with_dead_values(found))
+        region.or_else(|| state.placer(service).standby_with_dead_values(found))
     } else {
         region
     }

@@ -10,7 +10,7 @@ use tracing::{debug, info};
 use super::delivery::Place;
 use super::high_ttl::with_higher_ttl;
 use super::pace::is_adopting;
-use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
+use super::plan::{DesiredRecord, WriteDecision, corrects_dead_standby, decide_write, may_replace};
 use super::tenure::{WriteOutcome, WriteOutcomes};
 use super::{Leader, LeadershipLost, Log};
 use quorate_providers::{
@@ -256,9 +256,14 @@ impl<L: Log> Leader<L> {
             return Ok(Attempt::InSync);
         }
 
-        match self.plan_write(provider, order, found, effort.overwrites) {
+        match self.plan_write(provider, order, found.clone(), effort.overwrites) {
             WriteDecision::InSync => Ok(Attempt::InSync),
             WriteDecision::Conflict(why) => Ok(Attempt::Forbidden(why)),
+            WriteDecision::Changed(why) => {
+                let why = format!("{why}; {}", self.overwrite_advice(service));
+                Box::pin(self.note_refusal(order, &found, &why)).await?;
+                Ok(Attempt::Forbidden(why))
+            }
             WriteDecision::Superseded(later) => Ok(Attempt::Forbidden(format!(
                 "{record} already carries epoch {later}, and this switch has epoch {}",
                 fence.epoch
@@ -270,6 +275,15 @@ impl<L: Log> Leader<L> {
                 self.prepare_to_send(order, outcomes).await?;
                 Ok(self.send(provider, service, &change, outcomes).await)
             }
+        }
+    }
+
+    /// Which command works depends on the regions' health. `explain` knows that, if the log has the values.
+    fn overwrite_advice(&self, name: &ServiceName) -> String {
+        if self.logs_found_targets() {
+            format!("`quoratectl explain {name}` says how to overwrite it")
+        } else {
+            format!("`quoratectl switch start {name} --to REGION --override drift` overwrites it")
         }
     }
 
@@ -288,9 +302,10 @@ impl<L: Log> Leader<L> {
             fence,
         } = order;
         let writes_atomically = provider.writes_atomically(record);
-        let is_replaceable = self.service_is(service, |service| {
+        let is_replaceable = self.with_service(service, |state, service| {
             may_replace(service, record, &fence.cluster, writes_atomically, &found)
-        });
+                || corrects_dead_standby(state, service, record, &found)
+        }) == Some(true);
         let desired = DesiredRecord {
             record,
             rrset: &provider.normalize(rrset),

@@ -131,7 +131,15 @@ async fn the_last_node_logs_that_it_has_no_leader() {
         "{refused:?}"
     );
     assert!(!refused.stderr.contains("leads, and only"), "{refused:?}");
+
+    // With a raised timeout, a change outlasts the wait of one without.
+    let ask = cluster.asker(survivor);
+    let patient = std::thread::spawn(|| ask(&["--timeout", "60s", "freeze", "--reason", "x"]));
+    for _ in 0..2 {
+        cluster.at(survivor, &["unfreeze"]).refused(5);
+    }
     cluster.node(leader).start();
+    patient.join().expect("it ends").ok();
     until("it has one again", SOON, || {
         cluster
             .node(survivor)

@@ -509,7 +509,8 @@ impl Tables {
                 }
                 WriteDecision::Write(_)
                 | WriteDecision::Superseded(_)
-                | WriteDecision::Conflict(_) => Reaction::Nothing,
+                | WriteDecision::Conflict(_)
+                | WriteDecision::Changed(_) => Reaction::Nothing,
             }
         };
         self.reactions.insert(key, reaction);

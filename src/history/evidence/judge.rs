@@ -326,14 +326,23 @@ impl Judge<'_> {
                     .region(name)
                     .is_some_and(|it| !it.tested_addresses().contains(address))
         };
-        let agrees = leaving
-            .all(|it| may_be(*it, Opinion::Down) || self.is_server_degraded(name, *it))
-            && returning.all(|it| may_be(*it, Opinion::Up) || is_untested(it));
+        let agrees = leaving.all(|it| {
+            may_be(*it, Opinion::Down)
+                || self.is_server_degraded(name, *it)
+                || self.is_server_drained(*it)
+        }) && returning.all(|it| may_be(*it, Opinion::Up) || is_untested(it));
         self.expect(agrees, "/dropped", "the addresses contradict the votes");
     }
 
     fn places_targets(&self) -> bool {
         self.switch.rules_version.cluster_version() >= Some(Version::V1)
+    }
+
+    /// Observe mode simulates no drain, so a drained server leaves with the next dead one.
+    fn is_server_drained(&self, address: IpAddr) -> bool {
+        let names_it = |remark: &Sentence| matches!(remark, Sentence::ServerDrained { server, .. } if *server == address.to_string());
+        self.service.observe_only
+            && self.evidence.rules.iter().any(|result| matches!(&result.detail, Sentence::All(remarks) if remarks.iter().any(names_it)))
     }
 
     fn is_server_degraded(&self, name: &RegionName, address: IpAddr) -> bool {

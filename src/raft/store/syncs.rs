@@ -8,6 +8,9 @@ use tokio::time::Instant;
 use super::dir::StoreKey;
 use quorate_rules::StoreMark;
 
+/// After this time without a sync, no further one is coming that would show whether a hang is over.
+const IDLE: Duration = Duration::from_secs(1);
+
 /// The key of a store, how many of its writes are durable, and how long they take. Clones share the figures.
 #[derive(Debug, Clone)]
 pub(crate) struct DurableWrites {
@@ -19,6 +22,8 @@ pub(crate) struct DurableWrites {
 struct Figures {
     count: u64,
     last_sync: Duration,
+    sync_before: Duration,
+    synced_at: Option<Instant>,
     busy_since: Option<Instant>,
 }
 
@@ -58,10 +63,16 @@ impl DurableWrites {
     }
 
     /// How long the last sync took, or the present wait for the disk if that is longer.
+    ///
+    /// An idle disk is slow only if its last two syncs were. Nothing is written without a leader, so one hang would set the pace
+    /// of the next election.
     pub(crate) fn sync_time(&self) -> Duration {
         let figures = self.figures();
-        let waiting = figures.busy_since.map(|since| since.elapsed());
-        figures.last_sync.max(waiting.unwrap_or_default())
+        match (figures.busy_since, figures.synced_at) {
+            (Some(since), _) => figures.last_sync.max(since.elapsed()),
+            (None, Some(at)) if at.elapsed() >= IDLE => figures.last_sync.min(figures.sync_before),
+            (None, _) => figures.last_sync,
+        }
     }
 }
 
@@ -70,7 +81,9 @@ impl Busy {
     pub(crate) fn finish(self) {
         let mut figures = self.0.figures();
         if let Some(since) = figures.busy_since {
+            figures.sync_before = figures.last_sync;
             figures.last_sync = since.elapsed();
+            figures.synced_at = Some(Instant::now());
         }
     }
 }
@@ -78,5 +91,28 @@ impl Busy {
 impl Drop for Busy {
     fn drop(&mut self) {
         self.0.figures().busy_since = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::advance;
+
+    #[tokio::test(start_paused = true)]
+    async fn one_hang_does_not_make_an_idle_disk_slow() {
+        let writes = DurableWrites::new(StoreKey([0; 16]), 0);
+        let sync = async |seconds| {
+            let busy = writes.begin();
+            advance(Duration::from_secs(seconds)).await;
+            busy.finish();
+            let at_once = writes.sync_time().as_secs();
+            advance(IDLE).await;
+            [at_once, writes.sync_time().as_secs()]
+        };
+        assert_eq!(sync(0).await, [0, 0]);
+        assert_eq!(sync(30).await, [30, 0]);
+        assert_eq!(sync(2).await, [2, 2]);
+        assert_eq!(sync(2).await, [2, 2]);
     }
 }

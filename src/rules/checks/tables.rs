@@ -63,6 +63,11 @@ impl<'a> Gates<'a> {
 
     /// How far a region's replica lags behind the active region.
     pub fn lag_bound(&self, region: &RegionName) -> LagBound {
+        self.lag_of_writes(region, false)
+    }
+
+    /// With `still_writes`, what the active region may have written since the sample counts too.
+    fn lag_of_writes(&self, region: &RegionName, still_writes: bool) -> LagBound {
         let service = self.service;
         let unknown = |text| LagBound { bound: None, text };
         let Some(table) = service
@@ -99,6 +104,7 @@ impl<'a> Gates<'a> {
             .down_since(active)
             .map(|verdict| timeline.down(verdict));
         let (until, age) = match (timeline.failing, down) {
+            (None, Some(_)) if still_writes => (now, Sentence::Old),
             // The region may have written between this sample and its death.
             (None, Some(down)) if sampled < down => {
                 (down, Sentence::OlderThanVerdict(active.clone()))
@@ -144,7 +150,11 @@ impl<'a> Gates<'a> {
         let has_table = self.service.config().region(&intent.to)?.dynamodb.is_some();
         let changes_region =
             intent.cause.powers().has_gates && self.service.primary() != Some(&intent.to);
-        (has_table && changes_region).then(|| self.lag_bound(&intent.to))
+        // A region can be down while some of its servers live.
+        let has_live_server = |active| !self.service.is_wholly_down(active);
+        let still_writes = self.version.counts_writes_of_live_servers()
+            && self.service.primary().is_some_and(has_live_server);
+        (has_table && changes_region).then(|| self.lag_of_writes(&intent.to, still_writes))
     }
 
     /// The gates of a region; none if it has no table.

@@ -50,6 +50,16 @@ pub struct OutsideChange {
     /// The regions and servers of the file that users get from it. From version 2 on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub targets: Vec<TargetName>,
+    /// Whether users get only values that the file does not know. From version 2 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_elsewhere: bool,
+}
+
+impl OutsideChange {
+    /// Whether users get its targets, and no others.
+    pub fn has_all_targets(&self) -> bool {
+        self.is_elsewhere || !self.targets.is_empty()
+    }
 }
 
 /// How far a record has come.

@@ -123,12 +123,9 @@ impl Delivery {
     /// Whether users get the [found targets](Self::found_targets) from every record, and so the decision from none.
     pub fn is_replaced(&self) -> bool {
         let is_replaced = |record: &RecordDelivery| {
-            record.is_held()
-                && record
-                    .change()
-                    .is_some_and(|change| !change.targets.is_empty())
+            record.is_held() && record.change().is_some_and(OutsideChange::has_all_targets)
         };
-        self.found_targets().next().is_some() && self.records.iter().all(is_replaced)
+        self.changes().any(OutsideChange::has_all_targets) && self.records.iter().all(is_replaced)
     }
 
     /// Whether others have replaced every record, and none has this target.

@@ -161,9 +161,17 @@ impl<'a> Electorate<'a> {
     /// The followers of `leader` that would have all its followers, and more.
     pub fn better_linked(&self, leader: NodeId) -> Vec<NodeId> {
         let own = self.followers(leader);
+        // A node that the leader misses cannot report, so what it said last may be long past.
+        let would_follow = |peer: NodeId, node: NodeId| {
+            self.are_linked(node, peer) || self.misses(leader, peer) && !self.misses(node, peer)
+        };
+        let followers = |node: NodeId| {
+            let voters = self.voters.keys().copied();
+            voters.filter(|peer| would_follow(*peer, node)).collect()
+        };
         let others = own.iter().copied();
         others
-            .filter(|node| is_more(&self.followers(*node), &own))
+            .filter(|node| is_more(&followers(*node), &own))
             .collect()
     }
 }

@@ -134,6 +134,11 @@ impl Version {
         self >= Self::V2
     }
 
+    /// Whether the loss of a switch reaches to its decision, if the region that is down has live servers and a live table.
+    pub(crate) fn counts_writes_of_live_servers(self) -> bool {
+        self >= Self::V2
+    }
+
     /// Whether a node's self-check says that it has no public port.
     pub fn reports_public_ports(self) -> bool {
         self >= Self::V2

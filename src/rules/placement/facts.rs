@@ -8,6 +8,7 @@ use crate::decision::target::TargetName;
 use crate::health::counting::ServiceHealth;
 use crate::log::holds::ClusterHolds;
 use crate::model::names::{LogTime, RegionName};
+use crate::model::record::{RecordValue, RrSet};
 use crate::model::service::Region;
 use crate::model::tolerance::Tolerance;
 use crate::model::version::Version;
@@ -27,7 +28,7 @@ pub struct Placer<'a> {
     pub(crate) now: LogTime,
 }
 
-impl Placer<'_> {
+impl<'a> Placer<'a> {
     /// A region, supposing that `primary` has traffic.
     pub(super) fn region_target(&self, region: &Region, primary: &RegionName) -> Target {
         let name = TargetName::region(&region.name);
@@ -161,6 +162,27 @@ impl Placer<'_> {
         let down = verdicts.filter(|(_, current)| current.down_since().is_some());
         dead.extend(down.map(|(address, _)| address));
         dead
+    }
+
+    /// Whether there are servers, and each is a dead one of this region. `None` stands for a value that is no address.
+    pub(crate) fn are_all_dead(
+        &self,
+        region: &Region,
+        servers: impl Iterator<Item = Option<IpAddr>>,
+    ) -> bool {
+        let dead = self.dead_servers(region);
+        let mut servers = servers.peekable();
+        servers.peek().is_some() && servers.all(|it| it.is_some_and(|it| dead.contains(&it)))
+    }
+
+    /// A region without traffic of which the record has dead servers, and nothing else.
+    pub fn standby_with_dead_values(&self, current: &RrSet) -> Option<&'a RegionName> {
+        let service = self.service;
+        let standby = service.config().regions.iter().find(|region| {
+            !service.has_traffic(&region.name)
+                && self.are_all_dead(region, current.values.iter().map(RecordValue::address))
+        });
+        standby.map(|region| &region.name)
     }
 
     /// Whether nothing speaks against a server.

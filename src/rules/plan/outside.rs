@@ -43,7 +43,7 @@ impl<'a> Planner<'a> {
             service.verdict(region) == Verdict::Down
                 || !service.dropped_in(region).is_empty()
                 || service.config().region(region).is_none()
-                || service.has_found_only_dead(region)
+                || self.has_found_only_dead(region)
         };
         let dead = answered.iter().copied().filter(is_dead);
         let dead = dead.min_by_key(|dead| service.was_restored(dead));
@@ -70,6 +70,16 @@ impl<'a> Planner<'a> {
             Verdict::Up => Err(LeftToPerson::Partial),
             Verdict::Down | Verdict::Undecided => Err(LeftToPerson::Undecided(first.clone())),
         })
+    }
+
+    /// Whether the servers of this region to which others have pointed the records are all dead.
+    fn has_found_only_dead(&self, name: &RegionName) -> bool {
+        let found = self.service.delivery.found_targets();
+        let servers = found
+            .filter(|target| target.region == *name && target.server.is_some())
+            .map(|target| target.server);
+        let region = self.service.config().region(name);
+        region.is_some_and(|region| self.checks.placer.are_all_dead(region, servers))
     }
 
     fn restoration(&self, dead: &RegionName, active: &RegionName) -> Result<Intent, LeftToPerson> {

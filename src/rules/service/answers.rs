@@ -141,20 +141,6 @@ impl ServiceState {
             .or_else(with_left_out)
     }
 
-    /// A region without traffic of which the record has dead servers, and nothing else.
-    pub fn standby_with_dead_values(&self, current: &RrSet) -> Option<&RegionName> {
-        self.others().find(|region| {
-            let is_dead = |value: &RecordValue| {
-                value
-                    .address()
-                    .is_some_and(|address| self.is_server_dead(region, address))
-            };
-            !self.has_traffic(region)
-                && !current.values.is_empty()
-                && current.values.iter().all(is_dead)
-        })
-    }
-
     /// An active region of which the record has a server that the decision leaves out.
     pub fn region_left_out_in(&self, current: &RrSet) -> Option<&RegionName> {
         self.active_regions().find(|region| {

@@ -55,12 +55,6 @@ impl ServiceState {
         self.health.servers().get(region)?.each.get(&address)
     }
 
-    /// Whether the last verdict on a server was "down".
-    pub(crate) fn is_server_dead(&self, region: &RegionName, address: IpAddr) -> bool {
-        self.address_verdict(region, address)
-            .is_some_and(|current| current.down_since().is_some())
-    }
-
     pub(crate) fn addresses_not_up(&self, region: &RegionName) -> BTreeSet<IpAddr> {
         let lacking = self
             .address_verdicts(region)

@@ -26,16 +26,6 @@ impl ServiceState {
         reset.peek().is_some() && reset.all(|record| record.was_restored_since(region, down_since))
     }
 
-    /// Whether the servers of this region to which others have pointed the records are all dead.
-    pub(crate) fn has_found_only_dead(&self, region: &RegionName) -> bool {
-        let found = self.delivery.found_targets();
-        let mut servers = found
-            .filter(|target| target.region == *region)
-            .filter_map(|target| target.server)
-            .peekable();
-        servers.peek().is_some() && servers.all(|address| self.is_server_dead(region, address))
-    }
-
     /// Notes which records a decision corrects.
     pub(crate) fn note_restoration(&mut self, switch: &Switch) {
         let Cause::Restore { changed_to } = &switch.cause else {

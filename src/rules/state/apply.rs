@@ -160,6 +160,7 @@ impl State {
                     region: None,
                     is_foreign: *is_foreign,
                     targets: targets.clone(),
+                    is_elsewhere: false,
                 });
                 state.delivery.set_change(change);
             }),

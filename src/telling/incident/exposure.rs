@@ -26,7 +26,7 @@ pub(crate) fn sends_users_to(
                 return set_to == region;
             }
             // The change has replaced what the provider held. Only a later write can add to its targets.
-            if !change.targets.is_empty() {
+            if change.has_all_targets() {
                 return is_placed || record.regions_under_way().any(|its| its == region);
             }
         }

@@ -370,6 +370,7 @@ impl Cluster {
             region: Some(region.parse().unwrap()),
             is_foreign: false,
             targets: vec![],
+            is_elsewhere: false,
         };
         self.delivers(name, record, RecordReport::Changed(change));
     }

@@ -132,6 +132,7 @@ pub fn change_outside(cluster: &mut Cluster) {
             region: (!is_foreign).then(|| region.clone()),
             is_foreign,
             targets: vec![],
+            is_elsewhere: false,
         })
     };
     let records = service.config().records.iter().filter(|_| dice.percent(85));

@@ -17,6 +17,9 @@ const CALM: u64 = 82_000;
 const FIRST_COMMAND: u64 = 8_000;
 const REPAIRED: u64 = 25_000;
 
+/// From this seed on, the chaos has several times as many events.
+const FIRST_DENSE_SEED: u64 = 1_000_000_000_000;
+
 /// The settings that an operator changes later. Others would need new databases, workers or records.
 const EDITED_KEYS: &str = "ttl ttl servers interval min_up need fall steady failback active lease quorum windows mode without without typo";
 
@@ -131,7 +134,11 @@ impl Generator {
 
     fn add_chaos(&mut self, end: u64) {
         let mut weighted = vec![];
-        let rarity = *self.random.pick(&[1, 1, 3, 8]);
+        let usual = *self.random.pick(&[1, 1, 3, 8]);
+        let (rarity, fewest, most) = match self.script.seed {
+            seed @ FIRST_DENSE_SEED.. => (1 + seed / 5 % 2, 35, 75),
+            _ => (usual, 1, 48 / usual),
+        };
         for (odds, template) in TEMPLATES
             .iter()
             .copied()
@@ -178,7 +185,7 @@ impl Generator {
         }
         weighted.push("down SCOPE SERVERS for LONG");
 
-        for _ in 0..self.random.between(1, 48 / rarity) {
+        for _ in 0..self.random.between(fewest, most) {
             let at = self.random.between(0, end / 100) * 100;
             let template = *self.random.pick(&weighted);
             self.add_template(at, template, end);

@@ -32,6 +32,11 @@ pub const KNOWN_FAULTS: &[KnownFault] = &[
         checks: &["previews/ttl"],
         signature: |_, case| case.is_some_and(has_lost_ttl),
     },
+    KnownFault {
+        name: "a-way-back-hides-a-late-publication",
+        checks: &["incidents/affected"],
+        signature: |_, case| case.is_some_and(has_hidden_publication),
+    },
 ];
 
 /// Whether a record had a higher TTL that is not in the backup, and was gone before the restore.
@@ -47,6 +52,25 @@ fn has_lost_ttl(case: &Case<'_>) -> bool {
         pair[0].rrset.ttl > pair[1].rrset.ttl
             && backup.sent_at <= pair[0].at
             && Some(pair[1].at) <= case.world.restored_at
+    })
+}
+
+/// Whether the nameservers answered a write only after a later one had returned to what they still had.
+fn has_hidden_publication(case: &Case<'_>) -> bool {
+    case.records().any(|(_, record)| {
+        let versions = &record.versions;
+        versions.iter().enumerate().any(|(place, back)| {
+            let earlier = &versions[..place];
+            let mut answered = earlier
+                .iter()
+                .filter(|it| it.published[1].is_some_and(|at| at <= back.at));
+            answered
+                .next_back()
+                .is_some_and(|it| it.rrset == back.rrset)
+                && earlier
+                    .iter()
+                    .any(|it| it.rrset != back.rrset && it.published[1] > Some(back.at))
+        })
     })
 }
 

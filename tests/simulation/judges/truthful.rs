@@ -68,8 +68,14 @@ fn time_to_read_others(case: &Case<'_>) -> Result<u64, Excuse> {
         {
             case.had_version(case.now)?;
             sees_dns(case)?;
-            // A write that is refused logs why, but not the values.
-            unless(case.has_finding(&["stuck"]), "somebody else wrote a record")?;
+            // A write that a fence refuses logs why, but not the values.
+            let is_fenced_off = |finding: &pb::StatusFinding| {
+                finding.kind == "stuck" && !finding.text.contains("not the values of one region")
+            };
+            unless(
+                findings(case).any(is_fenced_off),
+                "somebody else wrote a record",
+            )?;
             time = time.max(case.time_to_write(route, false)? + case.time_to_read(route));
         }
     }
@@ -244,10 +250,10 @@ fn judge_simulation(case: &Case<'_>, court: &mut Court) {
         .take_while(|(_, health)| health.dead.meets(dead))
         .last()
         .map_or(0, |(at, _)| *at);
-    // One outage of a region gets one simulated switch, whichever of its servers are dead.
+    // One outage of a region gets one simulated switch, whichever of its servers are dead. A time without a verdict does not end it.
     let polls = case.service.polls.iter();
-    let last_not_down = polls.rev().find(|poll| !poll.down.meets(dead));
-    let since = died.min(last_not_down.map_or(0, |poll| poll.asked));
+    let last_up = polls.rev().find(|poll| poll.up.meets(dead));
+    let since = died.min(last_up.map_or(0, |poll| poll.asked));
     let is_simulated = |switch: &pb::Switch| switch.status() == pb::SwitchStatus::Simulated;
     if !case.service.switches_since(since).any(is_simulated) {
         let limit = || {

@@ -122,6 +122,7 @@ impl Earlier {
             region: None,
             is_foreign: self.has_foreign_values,
             targets: vec![],
+            is_elsewhere: false,
         });
         cbor!({ "records" => records, "journey" => journey, "error" => self.stalled, "change" => change })
     }
