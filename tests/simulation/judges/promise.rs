@@ -78,6 +78,8 @@ fn judge_drills(case: &Case<'_>, court: &mut Court) {
     for (call, answer) in case.answers() {
         if let Answer::Drilled(stops) = answer
             && call.command == Command::Drill(case.app)
+            // Without a quorum, nobody calls it anything.
+            && case.poll.answered + 5_000 > call.sent_at
             && case.was_always(call.sent_at, |poll| {
                 poll.readiness != Readiness::NotProtected
             })
