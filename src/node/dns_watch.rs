@@ -85,8 +85,11 @@ impl Node {
                 &mut watches,
                 with_dns.of(&self.raft.with_machine(ClusterState::clone)),
             );
-            // What a blind node has seen must not count when it sees again.
-            if self.prober.tracker().is_blind() || Sabotage::NoDnsWatch.active() {
+            // What a blind node has seen must not count when it sees again. One that cannot store learns of no switch.
+            if self.prober.tracker().is_blind()
+                || !self.raft.can_store(self.raft.id())
+                || Sabotage::NoDnsWatch.active()
+            {
                 watches.clear();
             }
 

@@ -145,11 +145,15 @@ impl Node {
         })
     }
 
+    /// Waits while the disks store nothing. Until the mark is in the log, the channel would get the same notices again.
     async fn mark_delivered(&self, channel: &ChannelId, up_to: u64) {
-        let channel = channel.name.clone();
-        let _ = self
-            .commit(Action::NoticesDelivered { channel, up_to })
-            .await;
+        let mark = || Action::NoticesDelivered {
+            channel: channel.name.clone(),
+            up_to,
+        };
+        while self.commit(mark()).await.is_err() && self.leads() {
+            sleep(INTERVAL).await;
+        }
     }
 
     /// Tries each node that has the channel. Returns the index of the last notice that the channel is done with.

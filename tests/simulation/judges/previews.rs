@@ -4,6 +4,7 @@ use quorate::proto::v1 as pb;
 
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
+use super::users::tolerance_window;
 use crate::simulation::clients::seen::{Answer, Call};
 use crate::simulation::script::file::server_of;
 use crate::simulation::script::{Command, Region, Servers};
@@ -114,8 +115,17 @@ fn judge_file(
         let is_joining = case.file.has("active")
             && before.traffic.servers != case.file.servers
             && preview.result() != pb::ApplyResult::Created;
+        // A server that an adopted record lacks joins after `steady`, or after a window of checks.
+        let is_filling_up = case.file.has("existing")
+            && after.traffic.servers != announced
+            && after.traffic.servers.contains(announced)
+            && after.traffic.servers.regions().eq(announced.regions())
+            && call.sent_at
+                < case.service.born_at
+                    + case.longest_steady().max(tolerance_window(case.file))
+                    + 2_000;
         let is_clear = is_only_cause(case, call).and(unless(
-            is_joining || case.is_reborn(),
+            is_joining || is_filling_up || case.is_reborn(),
             "the records were not at rest",
         ));
         court.judge(
