@@ -83,7 +83,12 @@ fn judge_adoption(case: &Case<'_>, write: &SentWrite, court: &mut Court) {
             && held.any(|held| {
                 held.is_some_and(|held| held.fence.is_some() && held.traffic.servers.meets(writer))
             });
-        court.require("21/order", !leaves_writer, || {
+        // Only the fences tell a restored cluster which record is the newest.
+        let is_forged = case
+            .records()
+            .any(|(_, record)| record.fence_edited_at.is_some());
+        let is_clear = unless(leaves_writer && is_forged, "somebody else wrote a record");
+        court.judge("21/order", is_clear.map(|()| !leaves_writer), || {
             format!("an adoption writes {written} over the region that was promoted")
         });
         return;
