@@ -487,7 +487,7 @@ async fn only_conflicts_that_can_be_overridden_get_that_hint() {
         stand(&mut world.provider.record.lock().unwrap());
         let write = world.finding("write").await;
         assert_eq!(
-            (write.outcome, write.hint.contains("--override")),
+            (write.outcome, write.hint.contains("how to overwrite")),
             (RuleOutcome::Fail, overridden),
             "{write:?}"
         );

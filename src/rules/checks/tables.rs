@@ -66,7 +66,7 @@ impl<'a> Gates<'a> {
         self.lag_of_writes(region, false)
     }
 
-    /// With `still_writes`, what the active region may have written since the sample counts too.
+    /// With `still_writes`, what a dead region may have written to its live table since the sample counts too.
     fn lag_of_writes(&self, region: &RegionName, still_writes: bool) -> LagBound {
         let service = self.service;
         let unknown = |text| LagBound { bound: None, text };
@@ -150,10 +150,8 @@ impl<'a> Gates<'a> {
         let has_table = self.service.config().region(&intent.to)?.dynamodb.is_some();
         let changes_region =
             intent.cause.powers().has_gates && self.service.primary() != Some(&intent.to);
-        // A region can be down while some of its servers live.
-        let has_live_server = |active| !self.service.is_wholly_down(active);
-        let still_writes = self.version.counts_writes_of_live_servers()
-            && self.service.primary().is_some_and(has_live_server);
+        // A region can be down while some of its servers live, and not every probe is tied to a server.
+        let still_writes = self.version.counts_writes_of_live_servers();
         (has_table && changes_region).then(|| self.lag_of_writes(&intent.to, still_writes))
     }
 

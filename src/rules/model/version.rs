@@ -134,7 +134,7 @@ impl Version {
         self >= Self::V2
     }
 
-    /// Whether the loss of a switch reaches to its decision, if the region that is down has live servers and a live table.
+    /// Whether the loss of a switch reaches to its decision, if the region that is down has a live table.
     pub(crate) fn counts_writes_of_live_servers(self) -> bool {
         self >= Self::V2
     }

@@ -108,7 +108,11 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
         return status_of_servers(rules, service);
     };
     if service.verdict(active) != Verdict::Down {
-        return FailoverStatus::Unknown;
+        return if freeze_keeps_stranger(rules, service, active) {
+            FailoverStatus::Blocked(Rule::Frozen)
+        } else {
+            FailoverStatus::Unknown
+        };
     }
     if service.pending().is_some() {
         return FailoverStatus::Due;
@@ -125,6 +129,21 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
         Some(rule) => FailoverStatus::Blocked(rule),
         None => FailoverStatus::Due,
     }
+}
+
+/// A server that has only ever failed keeps its region from a new verdict, and harms users all the same.
+fn freeze_keeps_stranger(rules: &State, service: &ServiceState, region: &RegionName) -> bool {
+    let is_stranger_with_users = |address| {
+        let server = TargetName::server(region, address);
+        let verdict = service.address_verdict(region, address);
+        verdict.is_none_or(|it| it.down_since().is_none())
+            && service.serves(&server)
+            && !service.delivery().lacks(&server)
+    };
+    let config = service.config();
+    let dead = config.region(region).into_iter();
+    let mut dead = dead.flat_map(|region| rules.placer(service).dead_servers(region));
+    !config.observe_only && rules.checks(service).is_frozen() && dead.any(is_stranger_with_users)
 }
 
 /// A dead server that is kept in the records is an alarm, as a dead region is (invariant 24).
