@@ -277,14 +277,19 @@ impl Session {
                     next.push_front(leader);
                 }
             }
+            // In a long wait, a leader that was away may return.
+            let patience = self.wait_for_leader(kind);
+            let may_return = |node: &String| {
+                let mut named = attempts.iter().filter_map(|(_, why)| why.leader());
+                patience > ELECTION && named.any(|leader| leader == *node)
+            };
             next.extend(
                 attempts
                     .iter()
-                    .filter(|(_, why)| why.may_lead_soon())
+                    .filter(|(asked, why)| why.may_lead_soon() || may_return(&asked.node))
                     .map(|(asked, _)| asked.node.clone()),
             );
-            let give_up_at =
-                *give_up_at.get_or_insert_with(|| Instant::now() + self.wait_for_leader(kind));
+            let give_up_at = *give_up_at.get_or_insert_with(|| Instant::now() + patience);
             if next.is_empty() || Instant::now() >= give_up_at {
                 return Err(no_answer(kind, &attempts));
             }
