@@ -33,10 +33,13 @@ const HEARTBEAT: Duration = Duration::from_mins(1);
 const PEER_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long the node that stood in is asked first. Otherwise each message would wait for the leader's own call to time out.
 const STAND_IN_TIME: Duration = Duration::from_mins(1);
-/// How many notices of groups a webhook gets before the log notes it. An entry for each would compete with the failover.
+/// How many notices a channel gets in one run, before the log notes it. A new leader may repeat a run, so a run is usually one
+/// message. But a webhook gets the notices of groups in long runs: an entry for each would compete with the failover.
 const RUN_LIMIT: usize = 200;
-/// For how long it gets them before the log notes it.
+/// How long a run may last.
 const RUN_TIME: Duration = Duration::from_secs(2);
+/// While a commit takes longer than this, all runs are long. Otherwise a page would wait for a commit per earlier notice.
+const SLOW_COMMIT: Duration = Duration::from_millis(500);
 
 /// What the leader remembers between two attempts on a channel.
 #[derive(Debug, Default)]
@@ -254,9 +257,11 @@ impl Node {
 
     /// Sends the head of the queue. Returns the index of the last notice that was sent, that was refused, or that the channel does not want.
     async fn send_notices(&self, channel: &Channel) -> Result<u64, SendError> {
+        let is_log_slow = self.raft.commit_time() > SLOW_COMMIT;
         let (indexes, queue, last, is_new) = {
             let state = &self.raft.with_machine(ClusterState::clone);
-            let (indexes, queue): (Vec<_>, Vec<_>) = self.queue(state, channel).into_iter().unzip();
+            let queue = self.queue(state, channel, is_log_slow);
+            let (indexes, queue): (Vec<_>, Vec<_>) = queue.into_iter().unzip();
             let notices = state.notices();
             (
                 indexes,
@@ -276,7 +281,7 @@ impl Node {
 
         let began = Instant::now();
         let mut done = self.send_batch(channel, &queue).await?;
-        while channel.is_for_programs()
+        while (is_log_slow || channel.is_for_programs())
             && done < queue.len()
             && began.elapsed() < RUN_TIME
             && let Ok(count) = self.send_batch(channel, &queue[done..]).await
@@ -287,14 +292,19 @@ impl Node {
     }
 
     /// The messages that a channel may get before the log notes its progress, each with the index of its notice.
-    fn queue(&self, state: &ClusterState, channel: &Channel) -> Vec<(u64, Message)> {
+    fn queue(
+        &self,
+        state: &ClusterState,
+        channel: &Channel,
+        is_log_slow: bool,
+    ) -> Vec<(u64, Message)> {
         let mut queue = vec![];
         for notice in state.notices().pending(&channel.name) {
             let Some(message) = channel.message_in(self.raft.cluster(), state, notice) else {
                 continue;
             };
             queue.push((notice.index, message));
-            let limit = if notice.audience == Audience::Programs {
+            let limit = if is_log_slow || notice.audience == Audience::Programs {
                 RUN_LIMIT
             } else {
                 channel.batch_size()

@@ -545,6 +545,12 @@ impl Raft {
         answering.filter(|id| self.can_store(**id)).count() * 2 > voters.len()
     }
 
+    /// The least time that a commit may need with the present links and disks: a round trip and a sync.
+    pub fn commit_time(&self) -> Duration {
+        let pace = self.peers().statuses().pace_of_quorum();
+        pace.round_trip + pace.sync
+    }
+
     /// Whether a node's disk completes its syncs, as far as this node knows.
     pub fn can_store(&self, id: NodeId) -> bool {
         self.peers().statuses().stall(id).is_none()

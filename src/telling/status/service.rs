@@ -111,7 +111,7 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
         return if freeze_keeps_stranger(rules, service, active) {
             FailoverStatus::Blocked(Rule::Frozen)
         } else {
-            FailoverStatus::Unknown
+            status_without_verdict(rules, service)
         };
     }
     if service.pending().is_some() {
@@ -128,6 +128,14 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
         }
         Some(rule) => FailoverStatus::Blocked(rule),
         None => FailoverStatus::Due,
+    }
+}
+
+/// A region that was down and is grey now may never get a new verdict. The sites can still agree that it fails too often.
+fn status_without_verdict(rules: &State, service: &ServiceState) -> FailoverStatus {
+    match status_of_degraded(rules, service).blocked_by() {
+        Some(rule) if !service.config().observe_only => FailoverStatus::Blocked(rule),
+        _ => FailoverStatus::Unknown,
     }
 }
 

@@ -360,6 +360,7 @@ impl<'a> Case<'a> {
                 .world
                 .faults
                 .any(|fault| [Fault::Blind(seat), Fault::NoControls(seat)].contains(fault))
+                && !self.has_misled_neighbour(seat)
         };
         unless(
             !self.has_majority(self.file.quorum(self.sites()), sees),

@@ -231,9 +231,11 @@ fn judge_end(case: &Case<'_>, end: &Notice, court: &mut Court) {
         return;
     };
     let since = beginning.at.saturating_sub(3_000);
+    // A region can be down for want of some servers, before the sites know that the others are dead too.
+    let known_since = since.min(case.ago(case.file.detection() + case.slowness() + 1_000));
     let was_dead = |region: Region| {
         case.deployment
-            .were_dead(case.file.of(region), since..case.now)
+            .were_dead(case.file.of(region), known_since..case.now)
     };
     let was_frozen = case.was_always(since, |poll| poll.is_frozen)
         && !case

@@ -11,10 +11,11 @@ use crate::findings::kind::{
     End, FindingKind, Kind, NoticeRules, NoticeTopic, OpenNotice, Urgency,
 };
 use crate::findings::survey::Survey;
+use crate::incident::exposure::are_answers_known;
 use crate::state::ClusterState;
 use crate::status::failure::{cause_of_failure, cause_of_server_failure};
 use crate::status::service::{FailoverStatus, failover_status};
-use crate::status::users::excesses;
+use crate::status::users::{Harm, excesses};
 
 pub(super) const KINDS: &[FindingKind] = &[
     FindingKind::OVERLOAD,
@@ -139,11 +140,19 @@ impl ClusterState {
     }
 }
 
-/// A failover that is due ends the notice when it is decided.
+/// A failover that is due ends the notice when it takes effect, unless somebody has taken the users away by hand.
 fn is_unblocked(OpenNotice { state, service, .. }: &OpenNotice<'_>) -> bool {
-    failover_status(state, service) == FailoverStatus::NotNeeded
-        && (service.config().observe_only
-            || !may_serve_dead(service) && !may_serve_degraded(state, service))
+    let is_harmless = |region| state.harm_in(service, region) == Harm::default();
+    match failover_status(state, service) {
+        FailoverStatus::NotNeeded => {
+            service.config().observe_only
+                || !may_serve_dead(service) && !may_serve_degraded(state, service)
+        }
+        FailoverStatus::Due => {
+            are_answers_known(service) && service.config().regions.iter().all(is_harmless)
+        }
+        FailoverStatus::Blocked(_) | FailoverStatus::Unknown => false,
+    }
 }
 
 /// Whether the records may have a dead address. After a restore, they may have any until they are read.
