@@ -370,18 +370,21 @@ impl Judge<'_> {
     }
 
     /// Whether a quorum can have seen the region up without the addresses that the switch leaves out.
-    fn is_partly_up(&self, name: &RegionName) -> bool {
+    fn is_partly_up(&self, name: &RegionName, before: Option<&Switch>) -> bool {
         let is_up_without = |dropped: &BTreeSet<IpAddr>| {
             self.has_quorum(name, |region, vote| {
                 region.opinion(self.possible_opinions(region, vote, Opinion::Up), dropped)
                     == Opinion::Up
             })
         };
+        // Only the switch before, if that is kept, shows the share of a rollout.
+        let had_traffic =
+            self.placement_before().has(name) || before.is_none_or(|it| it.placement().has(name));
         // Steps and a spread choose the servers by more than these votes. And a server that has traffic stays while it is undecided.
         let may_differ = self.places_targets()
             && (self.switch.procedure.is_some()
                 || self.service.policy.spreads_overload
-                || self.placement_before().has(name));
+                || had_traffic);
         let tested = self
             .service
             .region(name)
@@ -462,7 +465,7 @@ impl Judge<'_> {
             let agrees = match rule {
                 Rule::ActiveDown => self.follows_from_votes(result, left, RuleResult::active_down),
                 Rule::CandidateUp if matches!(result.detail, Sentence::PartlyUp(..)) => {
-                    self.is_partly_up(to)
+                    self.is_partly_up(to, before)
                 }
                 Rule::CandidateUp => {
                     self.follows_from_votes(result, Some(to), RuleResult::candidate_up)
