@@ -34,13 +34,19 @@ impl Placer<'_> {
 
     /// A dead region leaves by a failover, with the gates and the consent that an outage needs.
     ///
-    /// But none comes while so many sites see the region up again that the rest are no quorum. Only steps, which may promote a
-    /// database, still wait for a verdict then.
+    /// But none comes while so many sites see the region up again that the rest are no quorum, or while it is only grey. Only steps,
+    /// which may promote a database, still wait for a verdict then.
     fn may_leave_by_plan(&self, region: &RegionName) -> bool {
+        let config = self.service.config();
+        let is_grey = || {
+            let region = config.region(region);
+            self.version.places_every_write()
+                && region.is_some_and(|it| self.health.degradation(it).is_some())
+        };
         self.service.is_live(region)
             || self.version.places_targets()
-                && !self.service.config().has_steps()
-                && self.health.tally(region).rules_out_down()
+                && !config.has_steps()
+                && (self.health.tally(region).rules_out_down() || is_grey())
     }
 
     /// The differences that keep the primary.

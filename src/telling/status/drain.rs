@@ -40,7 +40,7 @@ pub enum DrainHold {
     /// Nobody knows where the records lead.
     Drift(String),
     LastLiveRegion,
-    /// Steps may promote a database, so they need a verdict on the region that they leave.
+    /// It was down, and may still be. Then it must leave by a failover.
     Undecided(RegionName),
     /// Without the server, its region would have fewer than so many that probes see up.
     TooFewServers(RegionName, usize),
@@ -59,7 +59,7 @@ impl fmt::Display for DrainHold {
             Self::LastLiveRegion => f.write_str("no other region is up"),
             Self::Undecided(region) => write!(
                 f,
-                "too few sites agree on {region}, and its steps need a verdict"
+                "too few sites agree on {region}, and its move needs a verdict"
             ),
             Self::TooFewServers(region, 1) => write!(
                 f,

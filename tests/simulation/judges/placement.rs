@@ -2,6 +2,7 @@
 
 use super::case::{Case, Route};
 use super::court::{Court, Excuse, unless};
+use super::users::WINDOW_CHECKS;
 use crate::simulation::clock::time_of;
 use crate::simulation::script::{Region, Servers};
 
@@ -94,6 +95,7 @@ fn judge_drain(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Co
         } else {
             limit
         };
+        let limit = limit.and_then(|time| Ok(time + time_to_call_grey(case, region)?));
         case.owe_or_show(
             court,
             "15/drain",
@@ -103,6 +105,19 @@ fn judge_drain(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Co
             || format!("{} holds {region}, which is drained", route.name()),
         );
     }
+}
+
+/// A region that was down, and has no new verdict, leaves once the sites call it degraded.
+fn time_to_call_grey(case: &Case<'_>, region: Region) -> Result<u64, Excuse> {
+    let mut polls = case.service.polls.iter().rev();
+    let last_verdict = polls.find(|poll| (poll.up | poll.down).meets(region.servers()));
+    let was_down = last_verdict.is_some_and(|poll| poll.down.meets(region.servers()));
+    if !was_down || case.poll.down.meets(region.servers()) {
+        return Ok(0);
+    }
+    case.had_version(case.now)?;
+    unless(case.file.has("steps"), "the steps wait for a verdict")?;
+    Ok(WINDOW_CHECKS * case.file.interval)
 }
 
 fn judge_practice(case: &Case<'_>, court: &mut Court) {
