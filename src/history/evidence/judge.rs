@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use super::{Fault, steps};
 use quorate_rules::{
     Author, Cause, Evidence, Opinion, Placement, Region, RegionEvidence, RegionName, Rule,
-    RuleResult, Sentence, Service, Site, Stamp, Subject, Switch, Tally, Thresholds, Version, Vote,
+    RuleResult, Sentence, Service, Site, Stamp, Switch, Tally, Thresholds, Version, Vote,
 };
 use quorate_stored::upgrade;
 
@@ -443,7 +443,7 @@ impl Judge<'_> {
                 format!("`{rule}` was not checked"),
             );
         }
-        // A person's switch that a change of servers has displaced waits for its rules in its steps.
+        // A person's switch that another decision has displaced waits for its rules in its steps.
         let version = self.switch.rules_version.cluster_version();
         let may_wait = version.is_some_and(Version::places_every_write)
             && powers.author == Author::Person
@@ -482,10 +482,9 @@ impl Judge<'_> {
         }
     }
 
-    /// A change of servers repeats the request that it has replaced, in the same entry.
+    /// A decision that keeps the primary repeats the request that it has replaced, in the same entry.
     fn repeats_after(&self, before: &Switch) -> bool {
-        before.cause.powers().subject == Subject::Servers
-            && before.authorised == self.switch.authorised
+        !before.changes_primary() && before.authorised == self.switch.authorised
     }
 
     /// Whether the rules' own `rule` gives this result for the votes on a region.
