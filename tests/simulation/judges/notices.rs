@@ -80,8 +80,10 @@ pub fn look(scene: &Scene<'_>, court: &mut Court) {
 
 /// Quorate ends all that lost nodes may have left at a pager. That must spare the alerts of the living ones.
 fn judge_sweep(scene: &Scene<'_>, end: &Notice, court: &mut Court) {
-    let mut all = scene.world.inbox.all.iter();
-    let last = all.rfind(|it| it.subject == end.subject && it.at < end.at);
+    // Several messages can arrive in one tick.
+    let all = scene.world.inbox.all.iter();
+    let earlier = all.take_while(|it| !std::ptr::eq(*it, end));
+    let last = earlier.filter(|it| it.subject == end.subject).last();
     let is_left_over = last.is_none_or(|it| it.is_over || Some(it.at) <= scene.world.restored_at);
     court.require(
         "notices/sweep",
