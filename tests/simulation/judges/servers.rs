@@ -2,7 +2,7 @@
 
 use super::case::{Case, Decision};
 use super::court::{Court, unless};
-use crate::simulation::script::{Region, Servers};
+use crate::simulation::script::{Command, Region, Servers};
 
 /// Whether the region has enough servers without the drained ones, and has had them for a while.
 fn can_spare(case: &Case<'_>, region: Region, among: Servers) -> bool {
@@ -63,8 +63,11 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
                 && !case.file.has_gate()
                 && !case.file.has("table")
                 && !case.file.has("steps");
+            // A drain can end and begin again between two reads.
+            let mut commands = case.seen.commands_since(since);
             let is_clear = unless(
-                !case.was_always(decision.at, |poll| poll.drained_servers.contains(server)),
+                !case.was_always(decision.at, |poll| poll.drained_servers.contains(server))
+                    || commands.any(|command| matches!(command, Command::UndrainServer(..))),
                 "the drains change",
             )
             .and(unless(
