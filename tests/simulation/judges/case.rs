@@ -5,6 +5,7 @@ use std::ops::Deref;
 use quorate::proto::v1 as pb;
 
 use super::court::{Excuse, unless};
+use super::quorum::is_blind_unawares;
 use super::scene::Scene;
 use crate::simulation::clients::seen::{Call, News, Poll, Service};
 use crate::simulation::clock::time_of;
@@ -350,6 +351,13 @@ impl<'a> Case<'a> {
 
     pub fn is_in_window(&self) -> bool {
         self.file.has("windows") && (WINDOW.start..WINDOW.end + 1_000).contains(&self.now)
+    }
+
+    /// Whether a voter of this site is blind, and cannot know. Its failures count, so the site has no opinion.
+    fn has_misled_neighbour(&self, seat: Seat) -> bool {
+        let site = self.voters().find(|it| it.seat == seat).map(|it| it.site);
+        let mut neighbours = self.voters().filter(|it| Some(it.site) == site);
+        neighbours.any(|it| is_blind_unawares(self, it.seat, &self.last(0)))
     }
 
     /// How long the cluster may need to turn what its sites see into a verdict.

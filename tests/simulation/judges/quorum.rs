@@ -103,7 +103,7 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     }
 }
 
-fn is_blind_unawares(case: &Case<'_>, seat: Seat, span: &Range<u64>) -> bool {
+pub(super) fn is_blind_unawares(case: &Case<'_>, seat: Seat, span: &Range<u64>) -> bool {
     let mut spells = unnoticed_blindness(case, seat).into_iter();
     spells.any(|blind| blind.start <= span.end && span.start <= blind.end)
 }

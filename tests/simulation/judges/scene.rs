@@ -53,17 +53,6 @@ impl Scene<'_> {
             .len()
     }
 
-    /// Whether another voter of this site has lost its network after its controls. Nothing shows that to it, so its failures count.
-    pub fn has_misled_neighbour(&self, seat: Seat) -> bool {
-        let faults = &self.world.faults;
-        let own = self.voters().find(|it| it.seat == seat).map(|it| it.site);
-        self.voters().any(|other| {
-            Some(other.site) == own
-                && faults.has(&Fault::Blind(other.seat))
-                && faults.any_since(0, |fault| *fault == Fault::NoControls(other.seat))
-        })
-    }
-
     /// Whether a majority of the voters, at so many sites, is fit and reaches each other.
     pub fn has_majority(&self, sites: usize, is_fit: impl Fn(Seat) -> bool) -> bool {
         let faults = &self.world.faults;

@@ -183,6 +183,10 @@ impl Actions {
 #[async_trait]
 impl quorate::leader::Actions for SharedWorld {
     async fn call(&self, call: &ActionCall) -> ActionAnswer {
+        let seat = || current_machine().expect("a node calls").seat;
+        if call.phase == "probe" && self.lock().faults.has(&Fault::Blind(seat())) {
+            return answer(RuleOutcome::Fail, None);
+        }
         let reply = {
             let world = &mut *self.lock();
             world.actions.send(world.now, call.clone())
@@ -195,7 +199,6 @@ impl quorate::leader::Actions for SharedWorld {
         // A site that finds a database dead is a witness against all servers of its region.
         if call.phase == "probe" && answer.outcome == RuleOutcome::Fail {
             let world = &mut *self.lock();
-            let seat = current_machine().expect("a node calls").seat;
             let deployment = world
                 .deployments
                 .get_mut(&call.service.as_str().parse().unwrap())
@@ -203,7 +206,7 @@ impl quorate::leader::Actions for SharedWorld {
             for server in Region::named(call.to.as_str()).servers().each() {
                 deployment
                     .access_log
-                    .entry((seat, server))
+                    .entry((seat(), server))
                     .or_default()
                     .push((world.now, false));
             }
