@@ -171,7 +171,7 @@ fn judge_move(case: &Case<'_>, court: &mut Court) {
     }
 }
 
-/// If no server has died of its load, and at most one has stopped twice, people have restarted them in turn.
+/// If no server has died of its load, and at most one server or region has stopped twice, people have restarted them in turn.
 fn judge_overload(case: &Case<'_>, court: &mut Court) {
     if !case.poll.is_overloaded {
         return;
@@ -198,7 +198,15 @@ fn judge_overload(case: &Case<'_>, court: &mut Court) {
     let has_load = history
         .iter()
         .any(|(_, health)| !health.overloaded.is_empty());
-    let is_true = has_load || repeating.len() > 1 || case.service.files.len() > 1;
+    // A region can die twice of different servers.
+    let has_died_twice = |region: &Region| {
+        let switches = case.service.switches.values();
+        let failovers = switches.filter(|it| it.cause == "failover" && it.from() == region.name());
+        !repeating.meets(region.servers()) && failovers.count() > 1
+    };
+    let regions = case.file.servers.regions().filter(has_died_twice).count();
+    let is_true =
+        has_load || repeating.each().count() + regions > 1 || case.service.files.len() > 1;
     court.judge(CHECK, case.had_version(0).map(|()| is_true), || {
         format!(
             "servers were restarted in turn, but: {}",
