@@ -139,6 +139,11 @@ impl Version {
         self >= Self::V2
     }
 
+    /// Whether a promotion waits while the primary may be in a third region.
+    pub(crate) fn looks_for_primary(self) -> bool {
+        self >= Self::V2
+    }
+
     /// Whether a node's self-check says that it has no public port.
     pub fn reports_public_ports(self) -> bool {
         self >= Self::V2

@@ -90,6 +90,10 @@ impl Roster {
         self.committed_epoch >= epoch
     }
 
+    pub(crate) fn has_ever_committed(&self) -> bool {
+        self.committed_epoch != Epoch::default()
+    }
+
     pub(crate) fn running_in(
         &self,
         region: &RegionName,

@@ -19,6 +19,7 @@ use crate::plan::steps::moves::{
 use crate::reports::verdict::Verdict;
 use crate::service::grants::{LeaseKind, NoLease};
 use crate::service::state::ServiceState;
+use crate::service::watchdogs::clearance::WriterObstacle;
 use crate::writer::lease::with_margin;
 use crate::writer::roster::RosterMember;
 
@@ -283,7 +284,16 @@ impl<'a> Sequencer<'a> {
     /// Promises and a pause outlast the lease. No step spares this wait.
     fn wait_for_watchdogs(&self, procedure: &Procedure, step: &StepName) -> Option<NextMove> {
         let service = self.service;
-        let why = service.obstacle_to_promotion(&procedure.from, &procedure.to, procedure.epoch)?;
+        let Procedure { from, to, .. } = procedure;
+        let unseen = service
+            .unseen_primary(from, to)
+            .filter(|_| self.checks.version.looks_for_primary());
+        let suspect = unseen
+            .as_ref()
+            .and_then(WriterObstacle::region)
+            .unwrap_or(from)
+            .clone();
+        let why = unseen.or_else(|| service.obstacle_to_promotion(from, to, procedure.epoch))?;
         let released = procedure.released.map_or(self.checks.now, |stamp| stamp.at);
         let patience = with_margin(service.longest_lease(released)) + WATCHDOG_PATIENCE;
         Some(if self.checks.now.since(released) < patience {
@@ -292,7 +302,7 @@ impl<'a> Sequencer<'a> {
             NextMove::Hold(StepHold::BeforePromotion {
                 service: service.config().name.clone(),
                 step: step.clone(),
-                from: procedure.from.clone(),
+                from: suspect,
                 why,
                 dead_end: self.dead_end(),
             })

@@ -35,6 +35,10 @@ pub enum WriterObstacle {
     Unsettled(RegionName),
     #[error("no watchdog of {0} has confirmed that it can set its fence and write to its disk")]
     Untested(RegionName),
+    #[error(
+        "no test commit has ever succeeded, and {0} has never had a watchdog in force, so it may have the primary"
+    )]
+    UnseenPrimary(RegionName),
 }
 
 impl WriterObstacle {
@@ -46,6 +50,7 @@ impl WriterObstacle {
             Self::NoWatchdog { region, .. }
             | Self::Unacquainted(_, region)
             | Self::Unsettled(region)
+            | Self::UnseenPrimary(region)
             | Self::Untested(region) => Some(region),
         }
     }
@@ -100,6 +105,20 @@ impl ServiceState {
                 .any(|member| member.report.settled >= epoch)
             || Sabotage::IgnorePromises.active();
         (!is_settled).then(|| WriterObstacle::Unsettled(to.clone()))
+    }
+
+    /// The records may have led to a standby when they were adopted. A new watchdog beside the primary then stays silent.
+    pub(crate) fn unseen_primary(
+        &self,
+        from: &RegionName,
+        to: &RegionName,
+    ) -> Option<WriterObstacle> {
+        if !self.roster.covers(from) || self.roster.has_ever_committed() {
+            return None;
+        }
+        let mut names = self.config().regions.iter().map(|region| &region.name);
+        let unseen = names.find(|name| *name != to && self.last_watchdog_sign(name).is_none())?;
+        Some(WriterObstacle::UnseenPrimary(unseen.clone()))
     }
 
     /// The watchdogs of `to` of which one must confirm a switch. Empty if the lease is all that either region relies on.
