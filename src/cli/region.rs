@@ -107,9 +107,9 @@ fn describe_undrain(
     returning.retain(|service| !moving.contains(service));
     let target = Target::Region(region.to_string());
     let mut text = drain::describe_end(&target, answer.was_drained, &returning);
-    if answer.was_drained && !answer.staying_away.is_empty() {
+    if let (true, Some(first)) = (answer.was_drained, answer.staying_away.first()) {
         text += &format!(
-            "  staying away until `quoratectl switch home SERVICE`, or `switch start SERVICE --to {region}`: {}\n",
+            "  staying away until you switch back: {}; `quoratectl explain {first} --to {region}` says whether you can\n",
             answer.staying_away.join(", ")
         );
     }

@@ -131,7 +131,11 @@ impl<L: Log> Leader<L> {
         let change = self.describe_change(order, reading, &what).await?;
         let is_news = self.service_is(name, |service| {
             let known = service.delivery().record(record);
-            known.is_some_and(|known| !known.is_held() && known.change() != Some(&change))
+            known.is_some_and(|known| {
+                let ends_doubt =
+                    change.has_all_targets() && known.regions_under_way().next().is_some();
+                !known.is_held() && (known.change() != Some(&change) || ends_doubt)
+            })
         });
         if is_news {
             // A change takes the place of the record's error.

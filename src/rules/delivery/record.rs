@@ -195,6 +195,10 @@ impl RecordDelivery {
             RecordReport::Changed(change) => {
                 self.error = None;
                 self.change = Some(change.clone());
+                if change.has_all_targets() {
+                    put_first(&mut self.lingering, self.under_way.iter());
+                    self.under_way.clear();
+                }
             }
             RecordReport::Answers(lines) => self.take_answers(lines, now),
             RecordReport::FenceAhead(epoch) => self.fence_ahead = Some(*epoch),

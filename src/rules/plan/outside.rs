@@ -16,6 +16,10 @@ pub enum LeftToPerson {
         "{0} is down, and the record was changed to it again after Quorate had corrected that: find out what changes it"
     )]
     ResetAgain(RegionName),
+    #[error(
+        "the record was given a dead or drained server of {0} again after Quorate had corrected that: find out what changes it"
+    )]
+    ServerAgain(RegionName),
     #[error("rule `{rule}` blocks it: {detail}")]
     Blocked { rule: Rule, detail: Sentence },
     #[error("only a part of the service's records was changed")]
@@ -85,7 +89,14 @@ impl<'a> Planner<'a> {
     fn restoration(&self, dead: &RegionName, active: &RegionName) -> Result<Intent, LeftToPerson> {
         let service = self.service;
         if service.was_restored(dead) || Sabotage::KeepResets.active() {
-            return Err(LeftToPerson::ResetAgain(dead.clone()));
+            let has_live_servers = service.is_live(dead) || service.is_partly_up(dead);
+            return Err(
+                if has_live_servers && !self.checks.version.hashes_telling() {
+                    LeftToPerson::ServerAgain(dead.clone())
+                } else {
+                    LeftToPerson::ResetAgain(dead.clone())
+                },
+            );
         }
         let changed_to = dead.clone();
         let intent = service.next_intent(active, Cause::Restore { changed_to });

@@ -93,6 +93,10 @@ impl ClusterState {
         }
         if !placement.has(region) {
             let mut earlier = service.delivery().earlier_regions();
+            let target = TargetName::region(region);
+            if service.delivery().lacks(&target) && !self.is_answered(service, &target) {
+                return DrainProgress::Clear;
+            }
             return self.progress_of_records(service, earlier.any(|it| it == region));
         }
         if service.is_only_observed() {

@@ -90,7 +90,9 @@ impl ClusterState {
         };
         let rewriting = advice(service.primary(), "writes the record again");
         let ways = match &why {
-            LeftToPerson::Blocked { .. } | LeftToPerson::ResetAgain(_) => [rewriting, None],
+            LeftToPerson::Blocked { .. }
+            | LeftToPerson::ResetAgain(_)
+            | LeftToPerson::ServerAgain(_) => [rewriting, None],
             LeftToPerson::HasSteps { answered } => {
                 [rewriting, advice(Some(answered), "runs the steps")]
             }

@@ -105,7 +105,7 @@ fn wording(switch: &Switch, outage: String) -> (&'static str, String) {
         Cause::Addresses { .. } => ("addresses of", outage),
         Cause::Restore { changed_to } if changed_to == to || was_up(changed_to) => (
             "restore",
-            "the record was changed to an address that is down".into(),
+            "the record was changed to an address that is down or drained".into(),
         ),
         Cause::Restore { changed_to } => (
             "restore",

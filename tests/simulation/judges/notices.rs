@@ -155,7 +155,14 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
             "blocked" => {
                 let file = service.file();
                 let window = tolerance_window(file);
-                let served = scene.world.records.served(*app);
+                // Cluster version 0 does not log what a changed record has.
+                let has_version =
+                    !scene.world.cluster.has("release") || scene.seen.version_since.is_some();
+                let served = if has_version || verdict.drift.is_none() {
+                    scene.world.records.served(*app)
+                } else {
+                    file.servers
+                };
                 let mut healths = scene.world.deployments[app].during(scene.last(window));
                 poll.up.contains(file.servers)
                     && verdict.blocked_by.is_none()

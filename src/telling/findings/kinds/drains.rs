@@ -4,8 +4,11 @@ use quorate_rules::{RegionName, Sabotage, ServiceState, TargetName, Topic, human
 
 use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
+use crate::findings::end::has_ended;
 use crate::findings::finding::Finding;
-use crate::findings::kind::{End, FindingKind, Kind, NoticeRules, NoticeTopic, Urgency};
+use crate::findings::kind::{
+    End, FindingKind, Kind, NoticeRules, NoticeTopic, OpenNotice, Urgency,
+};
 use crate::findings::kinds::outage::REGION_DOWN_TOPIC;
 use crate::findings::survey::Survey;
 use crate::findings::topic::TopicMeaning;
@@ -26,7 +29,14 @@ impl FindingKind {
     /// A drained region or server is down, and resolvers still have its address.
     pub const STOPPED_EARLY: Self = Self(&Kind {
         in_region: Some(|survey, region| Vec::from_iter(stopped_early(survey, &region.name))),
-        notice: Some(NoticeRules::new(REGION_DOWN_TOPIC, 0, End::Plain)),
+        notice: Some(NoticeRules::new(
+            REGION_DOWN_TOPIC,
+            0,
+            End::OfRegion {
+                is_over: |_, _| true,
+                words: word_stop_over,
+            },
+        )),
         ..Kind::new("stopped-early", Condition::DeadServer)
     });
 }
@@ -67,6 +77,13 @@ fn stopped_early(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
             .finding(FindingKind::STOPPED_EARLY, region.as_str(), text)
             .with_command(command),
     )
+}
+
+fn word_stop_over(notice: &OpenNotice<'_>, region: &RegionName) -> String {
+    if notice.state.version().number.hashes_telling() {
+        return has_ended(notice.topic);
+    }
+    format!("users no longer reach what had stopped too soon in {region}")
 }
 
 impl FindingKind {

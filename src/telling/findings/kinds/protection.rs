@@ -81,7 +81,13 @@ fn not_protected(survey: &Survey<'_>) -> Option<Finding> {
         .hidden_defects()
         .or_else(|| readiness.not_protected())?;
     let is_unnoticed = readiness.defects.iter().any(Defect::is_unnoticed);
-    let text = if is_unnoticed {
+    // A standby's probe that has never passed hides no outage that users would suffer.
+    let is_of_standby = |defect: &Defect| {
+        matches!(defect, Defect::Unproven { region, .. } if !survey.service.has_traffic(region))
+            && !survey.state.version().number.hashes_telling()
+    };
+    let mut defects = readiness.defects.iter();
+    let text = if defects.any(|it| it.is_unnoticed() && !is_of_standby(it)) {
         "an outage would not be noticed"
     } else {
         "not protected"
