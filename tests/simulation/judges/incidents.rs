@@ -18,6 +18,8 @@ use crate::simulation::world::records::Version;
 use crate::simulation::world::servers::Health;
 
 const STEP: u64 = 100;
+/// A leader has logged what is due within this time.
+const STEADY_LEAD: u64 = 5_000;
 /// From one answer of a working cluster to the next, on the slowest network.
 const LONGEST_POLL: u64 = 2_000;
 /// A node that starts, or gets its network back, is blind until its controls have passed. It notices their failure as slowly.
@@ -325,7 +327,7 @@ fn unconfirmed_answers(case: &Case<'_>) -> Vec<(Servers, Range<u64>)> {
     answers
 }
 
-/// When the cluster has first had a leader for five seconds on end since then.
+/// When the cluster has first had a leader for [`STEADY_LEAD`] on end since then.
 fn logged_by(case: &Case<'_>, then: u64) -> Option<u64> {
     let polls = &case.service.polls;
     let later = &polls[polls.partition_point(|poll| poll.asked < then)..];
@@ -333,7 +335,7 @@ fn logged_by(case: &Case<'_>, then: u64) -> Option<u64> {
     for (earlier, poll) in later.iter().zip(&later[1..]) {
         if earlier.term != poll.term || poll.answered > earlier.answered + LONGEST_POLL {
             since = poll.asked;
-        } else if poll.asked >= since + 5_000 {
+        } else if poll.asked >= since + STEADY_LEAD {
             return Some(poll.answered);
         }
     }
@@ -431,8 +433,10 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
                     .0
                     .push((at..next + error, "it was too short for `fall` or `rise`"));
             } else if witnessed != Some(at) {
-                // Without a witness the verdict dates it, and that waits for the disks.
+                // Without a witness the verdict dates it, and that waits for a leader and the disks.
                 let seen = witnessed.unwrap_or(next);
+                let led = logged_by(case, seen).map_or(case.now, |at| at - STEADY_LEAD);
+                let seen = seen.max(led);
                 doubts.0.push((
                     at..seen + error + slowness_at(case, seen),
                     "no node could both see and report it",

@@ -203,12 +203,14 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                 format!("nobody has confirmed {asks:?}")
             });
         }
-        (Command::Switch(..), Answer::Switched { blocked_by, .. }) => {
+        (Command::Switch(..), Answer::Switched { epoch, blocked_by }) => {
             let rule = blocked_by.as_deref().unwrap_or_default();
-            // Between the question and the switch, another command may take effect, or the leader adopt the records.
+            // Between the question and the switch, another command or another decision may take effect.
             let lately = call.sent_at.saturating_sub(5_000);
             let may_have_changed = case.calls_since(lately).count() > 1
-                || !case.was_always(lately, |poll| poll.primary.is_some());
+                || !case.was_always(lately, |poll| {
+                    poll.primary.is_some() && poll.epoch + 1 >= *epoch
+                });
             let is_timeless = unless(
                 rule.starts_with("gate")
                     || rule.starts_with("candidate")
