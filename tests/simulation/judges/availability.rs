@@ -241,7 +241,9 @@ fn judge_new_alarms(case: &Case<'_>, primary: Region, court: &mut Court) {
             "watchdog" => (75_000, case.file.servers),
             _ => continue,
         };
+        // Once a switch has taken the lease away, the writes are about to stop.
         let has_reason = case.writer(primary).failed_at > case.ago(memory)
+            || notice.topic == "no-writes" && case.is_fenced()
             || !case.was_always(case.ago(memory), |poll| poll.primary == Some(primary))
             || regions
                 .regions()
