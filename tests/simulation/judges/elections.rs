@@ -58,7 +58,10 @@ impl Elections {
         let commands = (scene.seen.commands_since(since))
             .filter(|command| command.changes_members() || matches!(command, Command::Lead(_)));
         let machines = self.changes_of_machines.iter().filter(|at| **at >= since);
-        (faults.count() + commands.count() + machines.count()) as u64
+        // The simulated providers lose every write to a renamed record, so the leader may hand over.
+        let services = scene.seen.services.values();
+        let unwritable = services.filter(|service| service.file().has("renamed"));
+        (faults.count() + commands.count() + machines.count() + unwritable.count()) as u64
     }
 }
 
