@@ -187,10 +187,34 @@ fn is_hindered(case: &Case<'_>, seat: Seat) -> bool {
 /// A node that starts, or sees again, begins to count from zero. A first decision gives the provider time for any region.
 fn time_to_find(case: &Case<'_>) -> Result<u64, Excuse> {
     names_region(case)?;
-    let time = case.time_to_judge()?;
+    // A name needs most sites, whatever the service's `quorum` is.
+    let time = case.time_to_log()?;
+    case.has_same_file(case.seen.read_at + 1)?;
+    let was_blind = case.had_fault(10_000, |fault| {
+        matches!(fault, Fault::Blind(_) | Fault::NoControls(_))
+    });
+    let time = time
+        + if was_blind {
+            3_000 + case.file.recovery()
+        } else {
+            0
+        };
     // The leader may not hear all of those that can.
-    let may_hear_few = case.world.faults.any(Fault::cuts_links)
-        && case.voters().any(|machine| is_hindered(case, machine.seat));
+    let hears_few = |leader: Seat| {
+        let is_cut = |seat| {
+            let drops = |fault: &Fault| fault.drops(leader, seat) || fault.drops(seat, leader);
+            seat != leader && case.world.faults.any(drops)
+        };
+        let linked = || case.voters().filter(|machine| !is_cut(machine.seat));
+        let seeing = linked().filter(|machine| {
+            case.world.faults.has_power(machine.seat)
+                && !machine.is_lost
+                && !is_hindered(case, machine.seat)
+        });
+        let sites: BTreeSet<_> = seeing.map(|machine| machine.site).collect();
+        linked().count() * 2 > case.voters().count() && sites.len() * 2 <= case.sites()
+    };
+    let may_hear_few = case.voters().any(|machine| hears_few(machine.seat));
     unless(
         may_hear_few || !case.has_majority(case.sites() / 2 + 1, |seat| !is_hindered(case, seat)),
         "too few sites can see",
