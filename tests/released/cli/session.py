@@ -348,6 +348,9 @@ def fail_over(session):
     session.note("freeze app --reason test")
     world.dead_regions.add("eu")
     session.wait_until_serving("eu", ("down", "up"))
+    # The replay with slow.toml needs a longer outage: two more checks from each of the three nodes.
+    enough = world.failed_checks + 6
+    session.wait_for_verdict(lambda _: world.failed_checks >= enough)
     session.note("verdict get app --exit-code", "down and frozen")
     session.note("verdict list", "down and frozen")
     session.note("explain app", "down and frozen")

@@ -21,6 +21,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self):
         if self.path.strip("/") in self.server.world.dead_regions:
+            self.server.world.failed_checks += 1
             self.answer(503, {"status": "DOWN", "dependencies": {"database": "DOWN"}})
         else:
             self.answer(200, {"status": "UP"})
@@ -87,6 +88,7 @@ class World:
     def __init__(self, programs):
         self.programs = programs
         self.dead_regions = set()
+        self.failed_checks = 0
         self.failing_calls = set()
         self.records = {}
         self.item = None
