@@ -375,15 +375,19 @@ impl<'a> Case<'a> {
             "too few sites can see",
         )?;
         self.has_same_file(self.seen.read_at + 1)?;
+        Ok(time + self.time_to_see_again())
+    }
+
+    /// How much longer it takes because a node has just been blind.
+    pub fn time_to_see_again(&self) -> u64 {
         let was_blind = self.had_fault(10_000, |fault| {
             matches!(fault, Fault::Blind(_) | Fault::NoControls(_))
         });
-        Ok(time
-            + if was_blind {
-                3_000 + self.file.recovery()
-            } else {
-                0
-            })
+        if was_blind {
+            3_000 + self.file.recovery()
+        } else {
+            0
+        }
     }
 
     /// How long it may need for a switch that the verdicts ask for. Windows are not considered.

@@ -184,37 +184,32 @@ fn is_hindered(case: &Case<'_>, seat: Seat) -> bool {
     case.world.faults.any(|fault| hindrances.contains(fault))
 }
 
+/// Whether this node can lead, and would then hear at most half of the sites about a name.
+fn would_hear_few(case: &Case<'_>, leader: Seat) -> bool {
+    let faults = &case.world.faults;
+    let is_cut = |seat| {
+        seat != leader && faults.any(|fault| fault.drops(leader, seat) || fault.drops(seat, leader))
+    };
+    let linked = || case.voters().filter(|machine| !is_cut(machine.seat));
+    let seeing = linked().filter(|machine| {
+        faults.has_power(machine.seat) && !machine.is_lost && !is_hindered(case, machine.seat)
+    });
+    let sites: BTreeSet<_> = seeing.map(|machine| machine.site).collect();
+    linked().count() * 2 > case.voters().count() && sites.len() * 2 <= case.sites()
+}
+
 /// A node that starts, or sees again, begins to count from zero. A first decision gives the provider time for any region.
 fn time_to_find(case: &Case<'_>) -> Result<u64, Excuse> {
     names_region(case)?;
     // A name needs most sites, whatever the service's `quorum` is.
-    let time = case.time_to_log()?;
+    let time = case.time_to_log()? + case.time_to_see_again();
     case.has_same_file(case.seen.read_at + 1)?;
-    let was_blind = case.had_fault(10_000, |fault| {
-        matches!(fault, Fault::Blind(_) | Fault::NoControls(_))
-    });
-    let time = time
-        + if was_blind {
-            3_000 + case.file.recovery()
-        } else {
-            0
-        };
     // The leader may not hear all of those that can.
-    let hears_few = |leader: Seat| {
-        let is_cut = |seat| {
-            let drops = |fault: &Fault| fault.drops(leader, seat) || fault.drops(seat, leader);
-            seat != leader && case.world.faults.any(drops)
-        };
-        let linked = || case.voters().filter(|machine| !is_cut(machine.seat));
-        let seeing = linked().filter(|machine| {
-            case.world.faults.has_power(machine.seat)
-                && !machine.is_lost
-                && !is_hindered(case, machine.seat)
-        });
-        let sites: BTreeSet<_> = seeing.map(|machine| machine.site).collect();
-        linked().count() * 2 > case.voters().count() && sites.len() * 2 <= case.sites()
-    };
-    let may_hear_few = case.voters().any(|machine| hears_few(machine.seat));
+    let may_hear_few = case.world.faults.any(Fault::cuts_links)
+        && case.voters().any(|machine| is_hindered(case, machine.seat))
+        && case
+            .voters()
+            .any(|machine| would_hear_few(case, machine.seat));
     unless(
         may_hear_few || !case.has_majority(case.sites() / 2 + 1, |seat| !is_hindered(case, seat)),
         "too few sites can see",
