@@ -378,8 +378,8 @@ impl Judge<'_> {
             })
         };
         // Only the switch before, if that is kept, shows the share of a rollout.
-        let had_traffic =
-            self.placement_before().has(name) || before.is_none_or(|it| it.placement().has(name));
+        let may_have_had_share = before.is_none_or(|before| before.placement().has(name));
+        let had_traffic = self.placement_before().has(name) || may_have_had_share;
         // Steps and a spread choose the servers by more than these votes. And a server that has traffic stays while it is undecided.
         let may_differ = self.places_targets()
             && (self.switch.procedure.is_some()

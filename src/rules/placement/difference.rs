@@ -38,11 +38,9 @@ impl Placer<'_> {
     /// which may promote a database, still wait for a verdict then.
     fn may_leave_by_plan(&self, region: &RegionName) -> bool {
         let config = self.service.config();
-        let is_grey = || {
-            let region = config.region(region);
-            self.version.places_every_write()
-                && region.is_some_and(|it| self.health.degradation(it).is_some())
-        };
+        let is_degraded = |region| self.health.degradation(region).is_some();
+        let is_grey =
+            || self.version.places_every_write() && config.region(region).is_some_and(is_degraded);
         self.service.is_live(region)
             || self.version.places_targets()
                 && !config.has_steps()

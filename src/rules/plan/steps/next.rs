@@ -285,15 +285,16 @@ impl<'a> Sequencer<'a> {
     fn wait_for_watchdogs(&self, procedure: &Procedure, step: &StepName) -> Option<NextMove> {
         let service = self.service;
         let Procedure { from, to, .. } = procedure;
-        let unseen = service
-            .unseen_primary(from, to)
-            .filter(|_| self.checks.version.looks_for_primary());
-        let suspect = unseen
-            .as_ref()
-            .and_then(WriterObstacle::region)
-            .unwrap_or(from)
-            .clone();
-        let why = unseen.or_else(|| service.obstacle_to_promotion(from, to, procedure.epoch))?;
+        let (suspect, why) = if self.checks.version.looks_for_primary()
+            && let Some(unseen) = service.unseen_primary(from, to)
+        {
+            (unseen, WriterObstacle::UnseenPrimary(unseen.clone()))
+        } else {
+            (
+                from,
+                service.obstacle_to_promotion(from, to, procedure.epoch)?,
+            )
+        };
         let released = procedure.released.map_or(self.checks.now, |stamp| stamp.at);
         let patience = with_margin(service.longest_lease(released)) + WATCHDOG_PATIENCE;
         Some(if self.checks.now.since(released) < patience {
@@ -302,7 +303,7 @@ impl<'a> Sequencer<'a> {
             NextMove::Hold(StepHold::BeforePromotion {
                 service: service.config().name.clone(),
                 step: step.clone(),
-                from: suspect,
+                from: suspect.clone(),
                 why,
                 dead_end: self.dead_end(),
             })

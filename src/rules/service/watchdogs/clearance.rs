@@ -107,18 +107,15 @@ impl ServiceState {
         (!is_settled).then(|| WriterObstacle::Unsettled(to.clone()))
     }
 
+    /// A third region that may have the primary.
+    ///
     /// The records may have led to a standby when they were adopted. A new watchdog beside the primary then stays silent.
-    pub(crate) fn unseen_primary(
-        &self,
-        from: &RegionName,
-        to: &RegionName,
-    ) -> Option<WriterObstacle> {
+    pub(crate) fn unseen_primary(&self, from: &RegionName, to: &RegionName) -> Option<&RegionName> {
         if !self.roster.covers(from) || self.roster.has_ever_committed() {
             return None;
         }
         let mut names = self.config().regions.iter().map(|region| &region.name);
-        let unseen = names.find(|name| *name != to && self.last_watchdog_sign(name).is_none())?;
-        Some(WriterObstacle::UnseenPrimary(unseen.clone()))
+        names.find(|name| *name != to && self.last_watchdog_sign(name).is_none())
     }
 
     /// The watchdogs of `to` of which one must confirm a switch. Empty if the lease is all that either region relies on.

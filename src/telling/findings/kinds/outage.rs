@@ -303,7 +303,7 @@ pub(super) fn dead_servers(survey: &Survey<'_>, region: &RegionName) -> Option<F
     // Its own notice is for the cases that have no other alarm, and no switch that is about to end them.
     let is_alone = status.failover.blocked_by().is_none()
         && status.stalled.is_none()
-        && (status.drift.is_none() || !state.version().number.hashes_telling())
+        && (status.drift.is_none() || state.version().number.logs_found_targets())
         && service.open().is_none()
         && !service.is_only_observed();
     let cause = cause_of_server_failure(state, service, region, &dead.iter().copied().collect());

@@ -86,8 +86,8 @@ fn not_protected(survey: &Survey<'_>) -> Option<Finding> {
         matches!(defect, Defect::Unproven { region, .. } if !survey.service.has_traffic(region))
             && !survey.state.version().number.hashes_telling()
     };
-    let mut defects = readiness.defects.iter();
-    let text = if defects.any(|it| it.is_unnoticed() && !is_of_standby(it)) {
+    let hides_outage = |defect: &Defect| defect.is_unnoticed() && !is_of_standby(defect);
+    let text = if readiness.defects.iter().any(hides_outage) {
         "an outage would not be noticed"
     } else {
         "not protected"
