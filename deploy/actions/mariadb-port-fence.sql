@@ -1,6 +1,12 @@
 -- What Quorate keeps in each MariaDB server under the port fence; see databases.md. Run it as the user quorate.
 -- It stops no write. Running it again keeps the epoch, and so does running it on a server that has the commit fence.
 
+DELIMITER //
+IF INET_ATON(SUBSTRING_INDEX(VERSION(), '-', 1)) < INET_ATON('10.5.2') THEN
+    SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'Quorate needs MariaDB 10.5 or later';
+END IF //
+DELIMITER ;
+
 -- Each server has a state of its own, so none of this is replicated.
 SET sql_log_bin = 0, time_zone = '+00:00';
 CREATE DATABASE IF NOT EXISTS quorate;

@@ -1,6 +1,12 @@
 -- What Quorate keeps in each MariaDB server under the commit fence; see databases.md. Run it as the user quorate.
 -- Running it again keeps the epoch.
 
+DELIMITER //
+IF INET_ATON(SUBSTRING_INDEX(VERSION(), '-', 1)) < INET_ATON('10.5.2') THEN
+    SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'Quorate needs MariaDB 10.5 or later';
+END IF //
+DELIMITER ;
+
 -- Each server has a state of its own, so none of this is replicated.
 SET sql_log_bin = 0, time_zone = '+00:00';
 CREATE DATABASE IF NOT EXISTS quorate;
@@ -18,6 +24,7 @@ INSERT IGNORE INTO state (id) VALUES (1);
 -- A server has one fence.
 DROP TABLE IF EXISTS port_fence;
 
+-- Since MariaDB 12, read_only has words for values, so it is compared as a text.
 DELIMITER //
 
 -- The watchdog calls this at each renewal. The server does all of it, so a watchdog that hangs cannot stop halfway.
@@ -31,7 +38,7 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the event quorate.watch_lease does not run';
     END IF;
     UPDATE state SET writable_from = UNIX_TIMESTAMP(NOW(6)), writable_until = lease_end;
-    IF @@global.read_only AND UNIX_TIMESTAMP(NOW(6)) < lease_end THEN
+    IF CONCAT(@@global.read_only) NOT IN ('0', 'OFF') AND UNIX_TIMESTAMP(NOW(6)) < lease_end THEN
         SET GLOBAL read_only = OFF;
     END IF;
     DO RELEASE_LOCK('quorate');
@@ -44,7 +51,7 @@ BEGIN
     DECLARE CONTINUE HANDLER FOR session_is_gone, lock_wait_timed_out BEGIN END;
 
     SET SESSION lock_wait_timeout = 1;
-    WHILE NOT @@global.read_only DO
+    WHILE CONCAT(@@global.read_only) IN ('0', 'OFF') DO
         -- Sessions end first, because read_only waits for their statements and table locks.
         FOR other IN (
             SELECT id FROM information_schema.processlist
@@ -66,7 +73,7 @@ BEGIN
         -- This reads without a lock, and never waits for a renewal.
         SET SESSION sql_log_bin = 0, autocommit = 1, tx_isolation = 'READ-COMMITTED';
         LOOP
-            IF NOT @@global.read_only THEN
+            IF CONCAT(@@global.read_only) IN ('0', 'OFF') THEN
                 SELECT COUNT(*) INTO has_lease FROM state
                 WHERE stage = 'writer' AND UNIX_TIMESTAMP(SYSDATE(6)) BETWEEN writable_from AND writable_until;
                 IF NOT has_lease THEN

@@ -110,7 +110,9 @@ groups:
           summary: "No node has a leader, so nothing can switch"
           action: "quoratectl member list"
       - alert: QuorateRegionDown
-        expr: min by (service, region) (quorate_region_verdict) < 0
+        expr: |
+          min by (service, region) (quorate_region_verdict) < 0
+          unless on (service, region) label_replace(quorate_finding{kind="fenced"}, "region", "$1", "subject", "(.*)")
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -122,7 +122,15 @@ impl LeaseReading {
         kind: LeaseKind,
         watchdog: Option<&WatchdogId>,
     ) -> Result<Self, Refusal> {
-        let (service, region) = find(state, names)?;
+        let (service, region) = match find(state, names) {
+            // This answer would end the promises on which a primary may be writing.
+            Err(Refusal::NoService(why) | Refusal::NoRegion(why))
+                if watchdog.is_some() && state.is_restore_unconfirmed() =>
+            {
+                return Err(Refusal::Unknown(format!("the backup may be old: {why}")));
+            }
+            found => found?,
+        };
         let now = state.log_time();
         let grant = service.grant_lease(kind, &region, now);
         let configured = service.config().policy.lease_length();

@@ -339,7 +339,7 @@ fn describe(node: &NodeSection, backup: &Backup, source: &str, contents: &Conten
         "\nNode {} will be the whole cluster, with this state and its history:\n\
          - Later changes are lost. The DNS records stay: Quorate follows what they answer now.\n\
          - It writes nothing until you confirm that with `quoratectl unfreeze`.\n\
-         - Until then it gives no lease: jobs and databases that need one stop.\n\
+         - Until then it gives no lease: jobs stop, and so does a database for which no standby vouches.\n\
          - These nodes are removed for good: {}.\n",
         node.id,
         printable(&others.join(", "))

@@ -152,8 +152,8 @@ pub fn warning_of_restore(state: &State, address: &str) -> Option<String> {
         .collect();
     (!names.is_empty()).then(|| {
         format!(
-            "WRITES STOP for {} when the restored node starts, also where the standbys vouch or the fence is paused. They resume 30 s or more \
-             after `quoratectl unfreeze`, so run that before you add nodes. Each watchdog needs {address} in its list of nodes",
+            "WRITES STOP for {} until 30 s or more after `quoratectl unfreeze`, unless all standbys vouch for the primary, with watchdogs of \
+             Quorate 0.4.0 or later. A pause of the fence ends. Each watchdog needs {address} in its list of nodes",
             names.join(" and ")
         )
     })

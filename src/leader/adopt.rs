@@ -149,12 +149,10 @@ impl<L: Log> Leader<L> {
                 .report_drift(&service, Drift::Foreign(not_one_region(&answers)), &answers)
                 .await;
         };
-        if let Some(switch) = found.contradicting_switch(&to) {
+        if let Some(why) = found.contradiction(&to, self.log.with_state(|it| it.log_time())) {
             let conflict = format!(
-                "{}, but epoch {} of the backup has led to {}; nothing was written",
-                describe_answers(&answers),
-                switch.epoch,
-                switch.to
+                "{}, but {why}; nothing was written",
+                describe_answers(&answers)
             );
             return self
                 .report_drift(&service, Drift::Foreign(conflict), &answers)

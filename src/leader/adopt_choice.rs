@@ -1,7 +1,7 @@
 //! Which placement to adopt, given what was read: pure, as [`plan`](crate::plan) is.
 
 use quorate_providers::{FenceReading, Reading};
-use quorate_rules::{ClusterId, Epoch, Placement, Record, RrSet, ServiceState, Switch};
+use quorate_rules::{ClusterId, Epoch, LogTime, Placement, Record, RrSet, ServiceState, Switch};
 
 pub(super) struct Found<'a> {
     pub service: &'a ServiceState,
@@ -58,12 +58,28 @@ impl<'a> Found<'a> {
         (is_complete || was_seen || !self.service.config().has_steps()).then_some(found)
     }
 
-    /// The restored switch that no record has overtaken, if its steps have led elsewhere than the records do.
-    pub fn contradicting_switch(&self, found: &Placement) -> Option<&'a Switch> {
+    /// Why the writer may be elsewhere than the records say.
+    pub fn contradiction(&self, found: &Placement, now: LogTime) -> Option<String> {
         let service = self.service;
         if !service.config().has_steps() || service.config().observe_only {
             return None;
         }
+        match service.writing_region(now) {
+            Some(writer) if *writer != found.primary => {
+                Some(format!("the database of {writer} takes the writes"))
+            }
+            _ => self.contradicting_switch(found).map(|switch| {
+                format!(
+                    "epoch {} of the backup has led to {}",
+                    switch.epoch, switch.to
+                )
+            }),
+        }
+    }
+
+    /// The restored switch that no record has overtaken, if its steps have led elsewhere than the records do.
+    fn contradicting_switch(&self, found: &Placement) -> Option<&'a Switch> {
+        let service = self.service;
         let is_inherited =
             |switch: &Switch| switch.epoch.incarnation() < service.epoch().incarnation();
         let has_acted = |switch: &&Switch| {

@@ -159,10 +159,11 @@ pub use self::state::stored::StoredState;
 pub use self::state::version::{MemberProgram, VersionProgress};
 pub use self::writer::lease::JobLease;
 pub use self::writer::messages::{
-    Briefing, RosterRevision, TestCommit, Voucher, WatchdogCertificate, WatchdogId, WatchdogReport,
-    WatchdogRole,
+    Briefing, RosterRevision, Stoppage, TestCommit, Voucher, WatchdogCertificate, WatchdogId,
+    WatchdogReport, WatchdogRole,
 };
 pub use self::writer::promises::{NoPromise, PromiseRequest};
 pub use self::writer::roster::{FencePause, Roster, RosterMember};
+pub use self::writer::server::{ServerAnswer, ServerOrder};
 pub use self::writer::upkeep::{Upkeep, UpkeepRefusal};
-pub use self::writer::watchdog::{Opening, ServerAnswer, ServerOrder, Watchdog, WatchdogMemory};
+pub use self::writer::watchdog::{Opening, Watchdog, WatchdogMemory};

@@ -136,6 +136,10 @@ sabotages! {
     ForgetPauses = "forget-pauses",
     /// A primary asks for no promises.
     NoVouching = "no-vouching",
+    /// Watchdogs drop their lease and promises when a restored cluster first answers.
+    RestoreStopsWrites = "restore-stops-writes",
+    /// A region that Quorate has kept from writing counts as any other that is down.
+    BlameOwnFence = "blame-own-fence",
     /// A database that takes no writes raises no alarm.
     SilentWriter = "silent-writer",
     /// A planned switch fences the primary without a look at the new region.

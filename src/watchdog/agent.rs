@@ -13,6 +13,8 @@ use tokio::time::{sleep, timeout};
 
 use super::Arguments;
 use super::daemon::{Daemon, Status, now};
+use super::rules::Rules;
+use super::sockets::has_listener;
 use quorate_client::failure::{Failure, usage};
 use quorate_lease::launch::is_executable;
 use quorate_rules::{ServerAnswer, ServerOrder, WatchdogRole, clip, join};
@@ -141,7 +143,7 @@ fn parse(order: ServerOrder, line: &str) -> Result<ServerAnswer> {
     )
 }
 
-pub async fn keep_ordering(daemon: &Daemon, mut agent: Option<Agent>) -> Infallible {
+pub async fn keep_ordering(daemon: &Daemon, rules: &Rules, mut agent: Option<Agent>) -> Infallible {
     let mut pause = FIRST_RETRY_DELAY;
     loop {
         let ordered = now();
@@ -164,7 +166,12 @@ pub async fn keep_ordering(daemon: &Daemon, mut agent: Option<Agent>) -> Infalli
                     () = must_stop => continue,
                 };
                 daemon.say("server", describe(order, &answer));
-                answer
+                match answer {
+                    ServerAnswer::Failed(why) if !has_listener(rules).await => {
+                        ServerAnswer::Dead(why)
+                    }
+                    answer => answer,
+                }
             }
             None => presume(daemon, order),
         };
@@ -211,6 +218,6 @@ fn describe(order: ServerOrder, answer: &ServerAnswer) -> &str {
             "the server is a primary without a lease, and takes no writes"
         }
         (_, ServerAnswer::Primary) => "the server is a primary",
-        (_, ServerAnswer::Failed(why)) => why,
+        (_, ServerAnswer::Failed(why) | ServerAnswer::Dead(why)) => why,
     }
 }

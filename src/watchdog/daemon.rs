@@ -14,7 +14,7 @@ use super::firewall::Firewall;
 use super::rules::{Passage, Rules};
 use super::store::Store;
 use super::vouching::Vouching;
-use super::{Arguments, agent, hearing, tool, vouched};
+use super::{Arguments, agent, following, hearing, tool, vouched};
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_lease::clock::Uptime;
@@ -45,6 +45,8 @@ pub struct Status {
     pub disk_fault: Option<String>,
     /// Why each voucher has failed.
     pub unvouched: BTreeMap<WatchdogId, String>,
+    /// Why `--follow` has not made the server a replica.
+    pub unfollowed: Option<String>,
     pub nodes: Vec<String>,
     rules: Rules,
     starting_until: Duration,
@@ -78,7 +80,7 @@ impl Status {
             .clone()
             .or(self.disk_fault.clone())
             .or(report.fault);
-        report.warning = self.warning();
+        report.warning = self.unfollowed.clone().or_else(|| self.warning());
         self.is_armed.then_some(report)
     }
 
@@ -205,8 +207,9 @@ pub async fn run(arguments: Arguments, options: Options) -> Result<Exit, Failure
     let mut interrupt = signal(SignalKind::interrupt())?;
     let ended = tokio::select! {
         failure = hearing::keep_asking(&daemon, nodes) => Err(failure),
-        never = Enforcement::new(&daemon, firewall, rules, store).run() => match never {},
-        never = agent::keep_ordering(&daemon, agent) => match never {},
+        never = Enforcement::new(&daemon, firewall, rules.clone(), store).run() => match never {},
+        never = agent::keep_ordering(&daemon, &rules, agent) => match never {},
+        never = following::keep_following(&daemon, &arguments) => match never {},
         never = among_watchdogs => match never {},
         _ = terminate.recv() => Ok(Exit::Done),
         _ = interrupt.recv() => Ok(Exit::Done),
@@ -260,6 +263,7 @@ fn recall(
         kernel_fault: None,
         disk_fault: None,
         unvouched: BTreeMap::new(),
+        unfollowed: None,
         starting_until: now() + START_PATIENCE,
     })
 }

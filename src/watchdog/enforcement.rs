@@ -148,7 +148,8 @@ impl Enforcement {
     }
 
     async fn install(&mut self, opening: Opening) -> Result<()> {
-        if opening == Opening::Closed {
+        // An attempt that is repeated keeps refusing, which ends the connections that `ss` could not.
+        if opening == Opening::Closed && !self.firewall.refuses() {
             // The rules that refuse reset only the end that sends. A client that waits for its answer would never hear of that.
             self.firewall.replace_rules(Passage::Held).await?;
             // The second attempt reports a failure.

@@ -74,6 +74,10 @@ impl Firewall {
         Ok(std::mem::replace(&mut self.listing, listing) == self.listing)
     }
 
+    pub fn refuses(&self) -> bool {
+        self.listing.contains("reject")
+    }
+
     pub async fn install(&mut self, opening: Opening) -> Result<()> {
         let (kind, until) = match opening {
             Opening::Closed => return self.replace_rules(Passage::Refused).await,

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | the nodes | `hearing`, `messages` |
 //! | the kernel, and then the disk | `enforcement`; `firewall`, `rules`, `sockets`, `store` |
-//! | the server | `agent` |
+//! | the server | `agent`; `following` makes an old primary a replica |
 //! | other watchdogs | `vouched` asks, `vouching` answers |
 //!
 //! `daemon` starts them, and `upkeep` has the commands for people.
@@ -15,6 +15,7 @@ mod agent;
 mod daemon;
 mod enforcement;
 mod firewall;
+mod following;
 mod hearing;
 pub mod messages;
 mod rules;
@@ -35,7 +36,7 @@ use ipnet::IpNet;
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_rules::{RegionName, ServiceName, WatchdogName};
+use quorate_rules::{RegionName, ServiceName, WatchdogName, is_host_and_port};
 
 const STATE_DIR: &str = "/var/lib/quorate-watchdog";
 
@@ -128,6 +129,9 @@ pub struct Arguments {
     /// Who runs the agent
     #[arg(long, value_name = "USER", requires = "agent")]
     user: Option<String>,
+    /// The database servers of the other regions. After a switch that lost nothing, the old primary follows the new one by itself
+    #[arg(long, value_name = "HOST[:PORT]", value_delimiter = ',', requires = "agent", value_parser = parse_server)]
+    follow: Vec<String>,
     /// The program that speaks to the server. Without one, a standby's port is closed, and nothing tests writes
     #[arg(last = true)]
     agent: Vec<OsString>,
@@ -143,6 +147,14 @@ fn parse_network(text: &str) -> Result<IpNet, &'static str> {
         Ok(network) => Ok(network.trunc()),
         Err(_) => Err("write an IP address such as 192.0.2.1, or a network such as 192.0.2.0/28"),
     }
+}
+
+fn parse_server(text: &str) -> Result<String, &'static str> {
+    let text = text.trim();
+    let is_server = is_host_and_port(text) || is_host_and_port(&format!("{text}:1"));
+    (is_server && !text.starts_with('-'))
+        .then(|| text.to_owned())
+        .ok_or("write HOST, HOST:PORT or [IPV6]:PORT")
 }
 
 pub async fn run(

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use quorate_lease::reporting::bounded;
-use quorate_proto::v1;
+use quorate_proto::v1::{self, watchdog_report::Stoppage as Message};
 use quorate_rules::{
-    Briefing, Epoch, RosterRevision, Voucher, WatchdogId, WatchdogReport, WatchdogRole, millis,
+    Briefing, Epoch, RosterRevision, Stoppage, Voucher, WatchdogId, WatchdogReport, WatchdogRole,
+    millis,
 };
 
 pub fn write_report(report: WatchdogReport) -> v1::WatchdogReport {
@@ -19,6 +20,12 @@ pub fn write_report(report: WatchdogReport) -> v1::WatchdogReport {
         commit_age_ms: report.commit.map_or(0, |commit| millis(commit.age)),
         fault: report.fault.as_deref().map(bounded),
         warning: report.warning.as_deref().map(bounded),
+        is_promising: report.is_promising,
+        stoppage: report.stoppage.map(|stoppage| match stoppage {
+            Stoppage::InForce => Message::IsStopped(true),
+            Stoppage::Failed => Message::IsStopped(false),
+            Stoppage::Ended(age) => Message::StoppageEndedMsAgo(millis(age)),
+        }),
     }
 }
 
@@ -54,5 +61,6 @@ pub fn read_briefing(answer: &v1::GetLeaseResponse) -> Option<Briefing> {
             .iter()
             .map(voucher)
             .collect::<Option<_>>()?,
+        is_provisional: briefing.is_provisional,
     })
 }

@@ -17,6 +17,7 @@ const PEERS_AT_ONCE: usize = 100;
 struct Socket {
     local: IpAddr,
     peer: IpAddr,
+    /// Whether the kernel will send its data again. Before Linux 6.1.132, a destroyed orphan stays for good, without data or timer.
     has_unsent: bool,
 }
 
@@ -39,7 +40,7 @@ impl Socket {
         Some(Self {
             local: address(local)?,
             peer: address(peer)?,
-            has_unsent: unsent != "0",
+            has_unsent: unsent != "0" && line.contains(" timer:("),
         })
     }
 }
@@ -70,20 +71,27 @@ pub async fn destroy(rules: &Rules) -> Result<()> {
     Ok(())
 }
 
+/// Whether a server listens on a guarded port. In doubt, one does.
+pub async fn has_listener(rules: &Rules) -> bool {
+    let listing = tool::run("ss", &["-tlnH", &of_ports(rules)]).await;
+    !listing.is_ok_and(|listing| listing.trim().is_empty())
+}
+
 async fn of_clients(rules: &Rules) -> Result<Vec<Socket>> {
-    let listing = ss(rules, "-tnH", "").await?;
+    let listing = ss(rules, "-tnHo", "").await?;
     let sockets: Option<Vec<_>> = listing.lines().map(Socket::parse).collect();
     let mut sockets = sockets.context("the output of ss cannot be read")?;
     sockets.retain(|socket| !rules.is_exempt(socket.local, socket.peer));
     Ok(sockets)
 }
 
+fn of_ports(rules: &Rules) -> String {
+    let each = rules.ports().iter().map(|port| format!("sport = :{port}"));
+    format!("( {} )", join(each, " or "))
+}
+
 async fn ss(rules: &Rules, options: &str, condition: &str) -> Result<String> {
-    let ports = join(
-        rules.ports().iter().map(|port| format!("sport = :{port}")),
-        " or ",
-    );
-    let filter = format!("( {ports} ) {condition}");
+    let filter = format!("{} {condition}", of_ports(rules));
     tool::run("ss", &[&[options][..], &STATES, &[filter.trim()]].concat()).await
 }
 
@@ -100,9 +108,14 @@ mod tests {
                 false,
             ),
             (
-                "FIN-WAIT-1 0 19 [::ffff:192.0.2.1]:5432 [::ffff:192.0.2.7]:40000",
+                "FIN-WAIT-1 0 19 [::ffff:192.0.2.1]:5432 [::ffff:192.0.2.7]:40000 timer:(on,2.504ms,4)",
                 "192.0.2.7",
                 true,
+            ),
+            (
+                "FIN-WAIT-1 0 19 192.0.2.1:5432 192.0.2.7:40000",
+                "192.0.2.7",
+                false,
             ),
             (
                 "ESTAB 3 0 [fe80::1]%eth0:5432 [fe80::7]:40000",

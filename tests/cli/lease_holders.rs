@@ -55,6 +55,8 @@ async fn world(fence: Fence) -> World {
             commit: None,
             fault: None,
             warning: None,
+            is_promising: false,
+            stoppage: None,
         };
         fake.apply(Action::RaiseVersion(ClusterVersion::proposed()));
         fake.apply(Action::WatchdogReport {

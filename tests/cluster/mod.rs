@@ -5,7 +5,7 @@
 mod aborted;
 mod accelerator;
 mod audit;
-mod backup;
+pub mod backup;
 mod call_limit;
 mod certificates;
 mod channels;

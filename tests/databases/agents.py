@@ -226,8 +226,10 @@ def the_fence_holds_without_the_agent_until_an_abort(west: Server, east: Server)
 def a_promoted_server_waits_for_its_agent(west: Server, east: Server) -> None:
     reader = east.begin("COMMIT")
     switch(west, east, 4)
-    assert not can_write(reader) and not takes_writes(east)
+    # A pooler whose login is refused would not try again for 15 s.
+    assert east.do("app", "SELECT 1") == "1" and east.attempt("app", insert()).returncode != 0
     east.lose_lease(3)
+    assert not can_write(reader) and not takes_writes(east)
     east.gain_lease(4)
     run("promote", west, east, 4)
     assert east.numbers() == west.numbers() and takes_writes(east)

@@ -4,6 +4,8 @@ usage of each: SCRIPT postgresql|mariadb commit|port PORT PORT PORT
 Each case begins where the one before has ended, because new servers take long.
 """
 
+from __future__ import annotations
+
 import io
 import itertools
 import json
@@ -25,13 +27,25 @@ KIND = sys.argv[1]
 IS_POSTGRESQL = KIND == "postgresql"
 HAS_PORT_FENCE = sys.argv[2] == "port"
 PORTS = sys.argv[3:]
-PROGRAM = str(HERE / "../../deploy/actions" / KIND)
+SHIPPED = (HERE / "../../deploy/actions" / KIND).resolve()
 PATIENCE = 90
 NUMBERS = itertools.count(1)
 CLEANUP = ExitStack()
 LOGS: dict[str, Path] = {}
 # A test commit of `hold` can wait too.
 WAITING_CLIENTS = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = 'app'"
+
+
+def wrapper(name: str, line: str) -> Path:
+    """A program of one line, in a directory of its own."""
+    program = Path(CLEANUP.enter_context(tempfile.TemporaryDirectory()), name)
+    program.write_text(f"#!/bin/bash\n{line}\n")
+    program.chmod(0o755)
+    return program
+
+
+# The Python that runs this script runs the program too.
+PROGRAM = os.environ["PROGRAM"] = str(wrapper(KIND, f'exec {sys.executable} -BS {SHIPPED} "$@"'))
 
 
 def until(what: str, condition: Callable[[], object]) -> None:
@@ -104,6 +118,8 @@ class Server:
     def crash(self) -> None:
         self.process.send_signal(signal.SIGQUIT if IS_POSTGRESQL else signal.SIGKILL)
         self.process.wait()
+        if IS_POSTGRESQL:
+            self.do("end", "immediate")
 
     def restart(self, *settings: str) -> None:
         """With these settings in place of those of the last restart."""
@@ -125,7 +141,7 @@ class Server:
         before = self.do("admin", "SELECT pg_conf_load_time() FROM pg_reload_conf()")
         until("the reload is done", lambda: self.do("admin", "SELECT pg_conf_load_time()") != before)
 
-    def create(self, primary: "Server | None" = None) -> None:
+    def create(self, primary: Server | None = None) -> None:
         if IS_POSTGRESQL:
             self.do(*(["copy", primary.address] if primary else ["create"]))
             self.start()
@@ -175,11 +191,14 @@ class Server:
         self.end_hold()
         return self.do("beside", "env", f"QUORATE_LOSS={loss}", f"QUORATE_COMMIT_FILE={self.commit_file}", PROGRAM, "release")
 
-    def rejoin(self, primary: "Server", *options: str) -> None:
-        if IS_POSTGRESQL:
-            self.crash()
+    def rejoin(self, primary: Server, *options: str) -> None:
         self.do("rejoin", primary.address, *options)
-        if IS_POSTGRESQL:
+        self.take_back()
+
+    def take_back(self) -> None:
+        """PostgreSQL's rejoin has started a server that is no child of this script."""
+        if IS_POSTGRESQL and self.process.poll() is not None:
+            self.do("end", "fast")
             self.start()
 
     def lease(self, seconds: float) -> None:

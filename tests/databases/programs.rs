@@ -6,10 +6,14 @@ use crate::common::databases::Kind;
 use crate::common::ports::free_port;
 
 fn run_cases(script: &str, kind: Kind, fence: &str) {
-    if !kind.is_installed() {
-        return;
+    if kind.is_installed() {
+        run_cases_with(&mut Command::new("/usr/bin/python3"), script, kind, fence);
     }
-    let output = Command::new("/usr/bin/python3")
+}
+
+/// `python` runs the script and Quorate's programs.
+pub fn run_cases_with(python: &mut Command, script: &str, kind: Kind, fence: &str) {
+    let output = python
         .arg("-B")
         .arg(format!(
             "{}/tests/databases/{script}.py",
@@ -120,4 +124,42 @@ fn postgresql_switches_in_few_round_trips() {
 #[ignore = "tier: changed"]
 fn mariadb_switches_in_few_round_trips() {
     run_cases("round_trips", Kind::MariaDb, "port");
+}
+
+#[test]
+#[ignore = "tier: changed"]
+fn postgresql_rejoins_after_a_switch_and_an_outage() {
+    run_cases("rejoins", Kind::PostgreSql, "port");
+    run_cases("rejoins", Kind::PostgreSql, "commit");
+}
+
+#[test]
+#[ignore = "tier: changed"]
+fn mariadb_rejoins_after_a_switch_and_an_outage() {
+    run_cases("rejoins", Kind::MariaDb, "port");
+}
+
+#[test]
+#[ignore = "tier: changed"]
+fn postgresql_is_stopped_while_half_alive() {
+    run_cases("half_alive", Kind::PostgreSql, "port");
+}
+
+#[test]
+#[ignore = "tier: changed"]
+fn mariadb_is_stopped_while_half_alive() {
+    run_cases("half_alive", Kind::MariaDb, "port");
+}
+
+#[test]
+#[ignore = "tier: changed"]
+fn postgresql_works_or_is_refused_on_other_systems() {
+    run_cases("other_systems", Kind::PostgreSql, "port");
+}
+
+#[test]
+#[ignore = "tier: changed"]
+fn mariadb_works_or_is_refused_on_other_systems() {
+    run_cases("other_systems", Kind::MariaDb, "port");
+    run_cases("other_systems", Kind::MariaDb, "commit");
 }

@@ -1,10 +1,15 @@
 //! The Debian package: installed, set up, upgraded, removed and purged in a fresh Debian. The tests of the guides use it
 //! on their machines.
 
+mod watchdog;
+
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
+
+use tempfile::TempDir;
 
 use crate::common::dns_server::available;
 
@@ -37,8 +42,8 @@ fn build(directory: &Path) -> PathBuf {
     directory.join("packages")
 }
 
-/// Runs `life.sh` in a fresh Debian, in a way that `run` knows.
-fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
+/// A fresh Debian with these packages, and with Quorate's as a file. `machine` is the program that will run it.
+fn fresh_debian(machine: &str, included: &str) -> Option<TempDir> {
     let tools = [machine, "mmdebstrap", "dpkg-deb", "jq"];
     let missing = tools.into_iter().find(|tool| {
         !path()
@@ -47,11 +52,13 @@ fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
     });
     if let Some(missing) = missing {
         crate::common::skip(&format!("the package: {missing} is missing"));
-        return;
+        return None;
     }
     let directory = tempfile::tempdir().unwrap();
     let packages = packages();
-    let debian = directory.path().join("debian");
+    let debian = directory.path();
+    // apt fetches as a user of its own.
+    fs::set_permissions(debian, fs::Permissions::from_mode(0o755)).unwrap();
     let mut bootstrap = Command::new("mmdebstrap");
     let release = fs::read_to_string("/etc/os-release").unwrap();
     let release = release
@@ -62,10 +69,10 @@ fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
         .args([
             "--quiet",
             "--variant=minbase",
-            "--include=ca-certificates,systemd-sysv",
+            &format!("--include=ca-certificates,systemd-sysv{included}"),
             release,
         ])
-        .arg(&debian);
+        .arg(debian);
     let output = bootstrap.env("PATH", path()).output().unwrap();
     assert!(
         output.status.success(),
@@ -81,12 +88,21 @@ fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
         .find(|file| file.extension().is_some_and(|ending| ending == "deb"))
         .unwrap();
     fs::copy(package, debian.join("root/quorate.deb")).unwrap();
+    Some(directory)
+}
+
+/// Runs `life.sh` in a fresh Debian, in a way that `run` knows.
+fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
+    let Some(directory) = fresh_debian(machine, "") else {
+        return;
+    };
+    let debian = directory.path();
     fs::copy(
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/package/life.sh"),
         debian.join("root/life.sh"),
     )
     .unwrap();
-    let output = run(&debian).env("PATH", path()).output().unwrap();
+    let output = run(debian).env("PATH", path()).output().unwrap();
     let said = fs::read_to_string(debian.join("root/life.log")).unwrap_or_default();
     println!("{said}");
     assert!(

@@ -57,6 +57,7 @@ slow_needs=(
     'command -v nft                |nftables'
     'command -v ip                 |iproute2'
     'command -v mariadb-dump       |mariadb-client'
+    'command -v pgbouncer          |pgbouncer'
     'ls /usr/lib/postgresql/*/lib/pg_cron.so |postgresql-15-cron'
     'test -e /usr/share/java/clojure.jar |clojure'
 )

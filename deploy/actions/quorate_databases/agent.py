@@ -1,12 +1,14 @@
 """The watchdog's child: it reads one order a line, and answers each with one line. watchdog.md has the protocol."""
 
+from __future__ import annotations
+
 import sys
 import time
 from abc import ABC, abstractmethod
 from enum import Enum
 
 from .call import variable
-from .outcome import Failed, NotYet
+from .outcome import CannotRun, Failed, NotYet
 
 # The watchdog wants an answer within three seconds.
 ORDER_TIMEOUT = 2.8
@@ -28,7 +30,7 @@ class Agent(ABC):
 
     @abstractmethod
     def disconnect(self) -> None:
-        """Comes after a failure and at the end. It changes nothing in the server, and releases all locks."""
+        """It changes nothing in the server, and releases all locks."""
 
     @abstractmethod
     def port(self) -> int:
@@ -46,31 +48,68 @@ class Agent(ABC):
     def look(self, epoch: int) -> Answer:
         """Changes nothing."""
 
+    def recover(self) -> None:
+        """Comes after a failure, and releases all locks."""
+        self.disconnect()
+
+    def why_no_sessions(self) -> str | None:
+        """Why the server would admit no client, although the agent's own session may work."""
+        return None
+
+    @abstractmethod
+    def end_sessions(self) -> None:
+        """The last resort if `stop` cannot work. It needs no connection, and leaves a replica alone."""
+
 
 def serve(agent: Agent) -> None:
     """Returns at the end of the input."""
-    fenced_ports = [port.strip() for port in variable("QUORATE_PORTS").split(",")]
+    orders = Orders(agent, [port.strip() for port in variable("QUORATE_PORTS").split(",")])
     try:
         for line in sys.stdin:
-            print(answer_order(agent, line, fenced_ports), flush=True)
+            print(orders.answer(line), flush=True)
     finally:
         agent.disconnect()
 
 
-def answer_order(agent: Agent, line: str, fenced_ports: list[str]) -> str:
-    verb, _, epoch = line.strip().partition(" ")
-    order = {"write": agent.write, "stop": agent.stop, "look": agent.look}.get(verb)
-    if not order or not epoch.isdecimal():
-        return "failed an order must be write, stop or look, with an epoch"
+class Orders:
+    def __init__(self, agent: Agent, fenced_ports: list[str]) -> None:
+        self._agent = agent
+        self._fenced_ports = fenced_ports
+        # The sessions of a server that is stopped are those of people who read its data.
+        self._is_stopped = False
 
-    try:
-        agent.connect(time.monotonic() + ORDER_TIMEOUT)
-        answer = order(int(epoch))
-        port = agent.port()
-    except (Failed, NotYet, OSError) as error:
-        agent.disconnect()
-        return " ".join(["failed", *str(error).split()])
+    def answer(self, line: str) -> str:
+        agent = self._agent
+        verb, _, epoch = line.strip().partition(" ")
+        order = {"write": self._write, "stop": self._stop, "look": agent.look}.get(verb)
+        if not order or not epoch.isdecimal():
+            return "failed an order must be write, stop or look, with an epoch"
 
-    if str(port) not in fenced_ports:
-        return f"failed the server listens on port {port}, which the watchdog does not fence. Add --port {port}"
-    return answer.value
+        try:
+            agent.connect(time.monotonic() + ORDER_TIMEOUT)
+            answer = order(int(epoch))
+            port = agent.port()
+        except (Failed, NotYet, CannotRun, OSError) as error:
+            if verb == "stop" and not self._is_stopped:
+                agent.end_sessions()
+            agent.recover()
+            return " ".join(["failed", *str(error).split()])
+
+        if str(port) not in self._fenced_ports:
+            return f"failed the server listens on port {port}, which the watchdog does not fence. Add --port {port}"
+        return answer.value
+
+    def _write(self, epoch: int) -> Answer:
+        self._is_stopped = False
+        answer = self._agent.write(epoch)
+        if why := self._agent.why_no_sessions():
+            raise Failed(f"the server admits no new session: {why}")
+        return answer
+
+    def _stop(self, epoch: int) -> Answer:
+        # The order would fail only at its timeout, which may be after the end of the lease.
+        if not self._is_stopped and self._agent.why_no_sessions():
+            self._agent.end_sessions()
+        answer = self._agent.stop(epoch)
+        self._is_stopped = answer == Answer.PRIMARY
+        return answer

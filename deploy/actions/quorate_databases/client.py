@@ -6,7 +6,7 @@ import select
 import time
 from abc import ABC, abstractmethod
 
-from .outcome import Failed
+from .outcome import CannotRun
 
 END_OF_ANSWER = "quorate_end_of_answer"
 GOODBYE_TIMEOUT = 0.1
@@ -46,7 +46,7 @@ class CommandClient(Client):
         try:
             self._process = Popen(command, env=environment, bufsize=0, stdin=PIPE, stdout=PIPE, stderr=PIPE)
         except OSError as error:
-            raise Failed(f"{command[0]} cannot be started: {error.strerror}. Install the database's client") from error
+            raise CannotRun(f"{command[0]} cannot be started: {error.strerror}. Install the database's client") from error
 
     @abstractmethod
     def script(self, batch: list[str]) -> str:

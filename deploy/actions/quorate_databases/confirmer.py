@@ -4,6 +4,8 @@ The server acknowledges no commit without it. So writes stop by themselves when 
 end. pg_receivewal would write all WAL to the disk a second time, and after a pause it would confirm without a look at the clock.
 """
 
+from __future__ import annotations
+
 import select
 import socket
 import struct

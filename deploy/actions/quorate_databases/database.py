@@ -1,5 +1,7 @@
 """What the steps and the agent need from a kind of database."""
 
+from __future__ import annotations
+
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
@@ -123,6 +125,16 @@ class Database(Session, ABC):
     @abstractmethod
     def __init__(self, name: str, address: Address | None, deadline: float) -> None:
         """Begins to connect. Without an address, to the server of this machine."""
+
+    @staticmethod
+    def why_no_sessions() -> str | None:
+        """What the processes of this machine's server show."""
+        return None
+
+    @staticmethod
+    @abstractmethod
+    def end_sessions(own: State | None) -> None:
+        """By a signal, at the primary of this machine. It spares the session that has read this state."""
 
     @abstractmethod
     def ask_state(self, detail: Detail, lock: bool = False) -> None:

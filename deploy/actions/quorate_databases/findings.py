@@ -8,6 +8,8 @@ from typing import NamedTuple
 from .outcome import Failed
 
 NAMES_SHOWN = 3
+# A node looks for these words.
+HOLDS_PLANNED = "a planned switch would be held, because "
 
 
 class Weight(IntEnum):
@@ -45,4 +47,5 @@ def judge(findings: Iterable[Finding], is_planned: bool) -> str:
     lightest_refusal = Weight.HOLDS_PLANNED if is_planned else Weight.UNFIT_FOR_NOW
     if refusals := [finding.text for finding in ordered if finding.weight <= lightest_refusal]:
         raise Failed("; ".join(refusals))
-    return "; warning: " + "; ".join(finding.text for finding in ordered) if ordered else ""
+    texts = [HOLDS_PLANNED + text if weight == Weight.HOLDS_PLANNED else text for weight, text in ordered]
+    return "; warning: " + "; ".join(texts) if texts else ""

@@ -3,6 +3,8 @@
 psql waits for the answer to each statement, and ALTER SYSTEM cannot share one with others. Between continents, that adds seconds to a switch.
 """
 
+from __future__ import annotations
+
 import re
 import threading
 import time

@@ -1,5 +1,7 @@
 """A MariaDB server, as the steps and the agent change it."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 
 from . import mariadb_review
@@ -39,11 +41,15 @@ class MariaDB(Database):
     default_port = 3306
     # The error number 101 says that this machine has no network.
     down_errors = r"Can't connect to (?!.*\(101\b)|ERROR (1053|1927|2006|2013)\b|TLS/SSL error: .*(unexpected eof|Connection reset)"
-    denied_errors = "Access denied|not allowed to connect|certificate"
+    denied_errors = "Access denied|not allowed to connect|certificate|Quorate needs"
 
     def __init__(self, name: str, address: Address | None, deadline: float) -> None:
         Session.__init__(self, name, MariaDBClient(address), deadline)
         self._questions: dict[str, str] = {}
+
+    @staticmethod
+    def end_sessions(own: State | None) -> None:
+        """Its sessions are threads, which no signal ends alone."""
 
     def ask_state(self, detail: Detail, lock: bool = False) -> None:
         # A statement that waits for a lock would outlive this program.

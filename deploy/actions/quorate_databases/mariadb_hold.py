@@ -6,7 +6,7 @@ from typing import NoReturn
 from .database import Fence, connect_locally
 from .lease import Lease, boot_time, is_only_unrenewed, report_commit, report_no_commit
 from .mariadb import MariaDB
-from .mariadb_writers import RESUME_EVENTS, STOP_EVENTS
+from .mariadb_writers import RESUME_EVENTS, STOP_EVENTS, is_switched_on
 from .outcome import Done, Failed
 from .session import LOCAL_TIMEOUT
 
@@ -42,7 +42,7 @@ def pass_on(lease: Lease, server: MariaDB) -> float:
     renewal = f"CALL quorate.allow_writes({lease.epoch}, {state.position().time + left})"
     if state.needs_opening():
         # The lock keeps a fence from coming between the two.
-        resumption = f"IF NOT @@global.read_only THEN {RESUME_EVENTS}; END IF"
+        resumption = f"IF NOT {is_switched_on('read_only')} THEN {RESUME_EVENTS}; END IF"
         server.batch(f"DO GET_LOCK('quorate', {LOCAL_TIMEOUT})", renewal, resumption, "DO RELEASE_LOCK('quorate')")
         state = server.state()
     else:

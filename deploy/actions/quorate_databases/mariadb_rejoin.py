@@ -8,29 +8,32 @@ from contextlib import closing
 
 from .call import Address
 from .database import Detail, Position, State, connect_locally
-from .epochs import Mark, Stage
 from .mariadb import MariaDB
 from .mariadb_client import client_options
 from .mariadb_state import SYSTEM_DATABASES
 from .mariadb_writers import STOP_EVENTS
 from .outcome import Done, Failed
+from .rejoin import Request, check_direction, find_primary, mark_of_replica
 from .session import LOCAL_TIMEOUT, wait_until
 
 
-def rejoin(address: Address, discard: bool) -> Done:
+def rejoin(request: Request) -> Done:
     password = os.environ.get("MYSQL_PWD")
     if not password:
         raise Failed("MYSQL_PWD is not set. The replica needs the password of the user quorate")
 
+    address, discard = find_primary(MariaDB, request.servers), request.discard
     with closing(MariaDB(str(address), address, time.monotonic() + LOCAL_TIMEOUT)) as primary, connect_locally(MariaDB) as server:
         here = server.state(lock=True)
         there = primary.state()
+        if here.position().origin == there.position().origin:
+            raise Failed(f"{address} is this server, or has the same server_id")
         check_direction(here, there)
         if not discard and not here.position().offset:
             raise Failed("the server has no complete copy of the data. Add --discard to make one")
         if not discard and not there.has_taken_over(here.position()):
             raise Failed(f"the server has writes that {address} lacks. Save them with mariadb-dump, then add --discard")
-        server.set_mark(here, max(here.mark(), Mark(there.mark().epoch, Stage.FENCED)))
+        server.set_mark(here, mark_of_replica(here, there))
         server.run("STOP SLAVE")
         if discard:
             # Until the copy is complete, the server must not pass for a replica.
@@ -63,17 +66,6 @@ def databases(server: MariaDB) -> list[str]:
 
 def follows(state: State, address: Address, position: Position) -> bool:
     return state.source() == address and state.follows(position)
-
-
-def check_direction(server: State, primary: State) -> None:
-    """Typed on the wrong machine, `rejoin` would destroy the newer data."""
-    if server.position().origin == primary.position().origin:
-        raise Failed(f"{primary.name} is this server, or has the same server_id")
-    if not server.is_read_only():
-        raise Failed("the server is writable. Run this beside the one that is to become the replica")
-    mark = primary.mark()
-    if primary.is_replica() or mark.stage != Stage.WRITER or mark < server.mark():
-        raise Failed(f"{primary.name} is not the newest primary: it is at {mark}, and this server at {server.mark()}")
 
 
 def replace_databases(primary: Address, unwanted: list[str], wanted: list[str]) -> None:

@@ -1,5 +1,7 @@
 """What would go wrong in a switch between two MariaDB servers."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 
 from .database import State

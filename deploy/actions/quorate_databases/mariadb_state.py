@@ -1,15 +1,19 @@
 """What MariaDB says about itself, and what that means. Each fact is the rows of one query."""
 
+from __future__ import annotations
+
 from .call import Address
 from .client import Row
 from .database import Fence, Position, State
 from .epochs import Mark
 from .findings import not_harmless
+from .mariadb_client import is_older_than
 from .mariadb_writers import (
     EVENT_KEY,
     IS_OTHER_SESSION,
     IS_RUNNING_EVENT,
     IS_STOPPED_EVENT,
+    is_switched_on,
 )
 from .outcome import Failed, NotYet
 
@@ -19,8 +23,8 @@ SWITCHES += ["rpl_semi_sync_master_enabled", "rpl_semi_sync_master_wait_no_slave
 SETTINGS = ["server_id", "port", "max_connections", "event_scheduler", "rpl_semi_sync_master_timeout"]
 SETTINGS += ["gtid_current_pos", "gtid_slave_pos", "gtid_binlog_state"]
 SYSTEM_DATABASES = ("information_schema", "mysql", "performance_schema", "quorate", "sys")
-# Its bit in mysql.global_priv.
-READ_ONLY_ADMIN = 1 << 33
+# The bits in mysql.global_priv that get past read_only: READ_ONLY ADMIN, and before MariaDB 10.11 also SUPER.
+READ_ONLY_ADMIN = f"(1 << 33 | {is_older_than('10.11.0')} << 15)"
 
 
 def if_table_exists(statement: str) -> str:
@@ -32,7 +36,7 @@ REPLICATION_FACTS = {
     "port_fence": if_table_exists("SELECT was_primary FROM quorate.port_fence"),
     "status": "SHOW GLOBAL STATUS WHERE Variable_name IN ('Threads_connected', 'Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_status')",
     "settings": "SELECT UNIX_TIMESTAMP(NOW(6)) AS time, "
-    + ", ".join([f"@@global.{name} = 1 AS {name}" for name in SWITCHES] + [f"@@global.{name} AS {name}" for name in SETTINGS]),
+    + ", ".join([f"{is_switched_on(name)} AS {name}" for name in SWITCHES] + [f"@@global.{name} AS {name}" for name in SETTINGS]),
 }
 
 FENCE_FACTS = {

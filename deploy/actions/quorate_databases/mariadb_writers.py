@@ -1,5 +1,11 @@
 """What writes to MariaDB, also from the inside, and the statements that stop it."""
 
+
+def is_switched_on(name: str) -> str:
+    """Since MariaDB 12, `read_only` has words for values, and each word counts as the number 0."""
+    return f"(CONCAT(@@global.{name}) IN ('1', 'ON', 'NO_LOCK', 'NO_LOCK_NO_ADMIN'))"
+
+
 # An event runs with the rights of its definer, who can usually write to a read-only server.
 IS_RUNNING_EVENT = "status = 'ENABLED' AND db <> 'quorate'"
 # Replication disables all events in this way, with the primary as originator. No server has the id 0.
@@ -20,7 +26,7 @@ END"""
 MAKE_READ_ONLY = f"""BEGIN NOT ATOMIC
     DECLARE CONTINUE HANDLER FOR 1205 BEGIN END;
     SET lock_wait_timeout = 1;
-    REPEAT {END_SESSIONS}; SET GLOBAL read_only = ON; UNTIL @@global.read_only END REPEAT;
+    REPEAT {END_SESSIONS}; SET GLOBAL read_only = ON; UNTIL {is_switched_on('read_only')} END REPEAT;
 END"""
 
 

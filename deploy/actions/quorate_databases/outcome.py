@@ -1,5 +1,7 @@
 """How a command ends."""
 
+from __future__ import annotations
+
 from typing import NamedTuple
 
 
@@ -16,6 +18,10 @@ class Failed(Exception):
 
 class NotYet(Exception):
     """A later attempt may succeed."""
+
+
+class CannotRun(Exception):
+    """This machine lacks something. That says nothing about a server."""
 
 
 class Unreachable(Failed):

@@ -1,5 +1,7 @@
 """The watchdog's agent beside one member of a Patroni cluster."""
 
+from __future__ import annotations
+
 import time
 from contextlib import suppress
 
@@ -42,6 +44,12 @@ class PatroniAgent(Agent):
         if self._session:
             self._session.close()
         self._session = None
+
+    def why_no_sessions(self) -> str | None:
+        return PostgreSQL.why_no_sessions()
+
+    def end_sessions(self) -> None:
+        PostgreSQL.end_sessions(own=None)
 
     def port(self) -> int:
         return int(self._server.value("SHOW port"))

@@ -1,5 +1,7 @@
 """Patroni's REST API."""
 
+from __future__ import annotations
+
 import base64
 import http.client
 import json

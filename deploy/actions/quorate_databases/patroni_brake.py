@@ -1,5 +1,7 @@
 """Stops the writes that get past the closed port, with settings that override Patroni's own."""
 
+from __future__ import annotations
+
 import json
 import re
 

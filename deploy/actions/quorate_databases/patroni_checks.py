@@ -1,5 +1,7 @@
 """The gate, the probe and the steps' checks. They refuse what can be refused while the old primary still writes."""
 
+from __future__ import annotations
+
 import re
 import time
 
@@ -14,7 +16,7 @@ from .patroni_config import Config, hosts_of, is_on
 from .patroni_wal import Wal
 from .postgresql import PostgreSQL
 from .postgresql_review import review_fence, review_promotion, review_replica
-from .postgresql_state import STANDBY_NAMES
+from .postgresql_state import STANDBY_NAMES, require_alter_system
 from .session import wait_until
 
 # Shares of a call's timeout: until when a primary that may be dead can answer, and until when a standby can catch up.
@@ -161,6 +163,8 @@ def survey_primary(api: Api, call: Call) -> tuple[State | None, Wal | None]:
 
 def read_state(server: PostgreSQL, detail: Detail) -> State:
     state = server.state(detail)
+    if detail == Detail.SURVEY:
+        require_alter_system(state)
     state.facts["fence"] = "port"
     # Patroni chooses the synchronous replicas again when it promotes.
     state.facts["settings"][STANDBY_NAMES] = ""

@@ -1,5 +1,7 @@
 """The members of one region's Patroni cluster, and its leader."""
 
+from __future__ import annotations
+
 import queue
 import threading
 import time

@@ -5,7 +5,6 @@ import json
 import os
 import sys
 import time
-import traceback
 from contextlib import closing
 
 from . import patroni_brake as brake
@@ -14,7 +13,7 @@ from . import patroni_steps as steps
 from .agent import serve
 from .call import Call
 from .epochs import Stage
-from .outcome import Done, Failed, NotYet, Silent, Unreachable
+from .outcome import CannotRun, Done, Failed, NotYet, Silent, Unreachable
 from .patroni_agent import PatroniAgent
 from .patroni_api import Api, tls_context
 from .patroni_config import Config
@@ -45,7 +44,7 @@ def main(usage: str) -> int:
             unfence()
         else:
             serve(PatroniAgent(open_api(options), options.targets[0]))
-    except (Failed, NotYet, OSError) as error:
+    except (Failed, NotYet, CannotRun, OSError) as error:
         print(error, file=sys.stderr)
         return FAILED
     return os.EX_OK
@@ -82,8 +81,8 @@ def answer_node(options: argparse.Namespace) -> int:
     except (Failed, NotYet) as error:
         print(json.dumps({"detail": str(error)}))
         return os.EX_TEMPFAIL if isinstance(error, NotYet) else FAILED
-    except Exception:  # noqa: BLE001 - Python's own exit code would mean that the database is dead.
-        traceback.print_exc()
+    except CannotRun as error:
+        print(json.dumps({"detail": str(error)}))
         return os.EX_SOFTWARE
     print(json.dumps({key: value for key, value in done._asdict().items() if value is not None}))
     return os.EX_OK

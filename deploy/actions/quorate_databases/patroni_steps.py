@@ -1,5 +1,7 @@
 """The three steps of a switch between Patroni clusters."""
 
+from __future__ import annotations
+
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

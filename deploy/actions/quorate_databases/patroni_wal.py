@@ -1,5 +1,7 @@
 """How far a member's write-ahead log goes, and to which history it belongs."""
 
+from __future__ import annotations
+
 import math
 from typing import NamedTuple
 

@@ -1,9 +1,13 @@
 """The commands beside a single server under the port fence, for any kind of database."""
 
+from __future__ import annotations
+
+import time
+
 from .agent import Agent, Answer, serve
 from .database import Database, Fence, State, connect_locally
 from .epochs import Mark, Stage
-from .outcome import Done, Failed
+from .outcome import Done, Failed, NotYet
 
 
 class ServerAgent(Agent):
@@ -12,7 +16,7 @@ class ServerAgent(Agent):
     def __init__(self, kind: type[Database]) -> None:
         self._kind = kind
         self._server: Database | None = None
-        self._port = 0
+        self._state: State | None = None
 
     def connect(self, deadline: float) -> None:
         if self._server:
@@ -27,8 +31,24 @@ class ServerAgent(Agent):
             self._server.close()
         self._server = None
 
+    def recover(self) -> None:
+        """A session that works is kept: the server may admit no other."""
+        try:
+            if self._server and time.monotonic() < self._server.deadline:
+                return self._server.unlock()
+        except (Failed, NotYet):
+            pass
+        return self.disconnect()
+
+    def why_no_sessions(self) -> str | None:
+        return self._kind.why_no_sessions()
+
+    def end_sessions(self) -> None:
+        self._kind.end_sessions(self._state)
+
     def port(self) -> int:
-        return self._port
+        assert self._state
+        return self._state.port()
 
     def write(self, epoch: int) -> Answer:
         assert self._server
@@ -67,7 +87,7 @@ class ServerAgent(Agent):
         assert self._server
         state = self._server.state(lock=lock)
         state.fence()
-        self._port = state.port()
+        self._state = state
         return state
 
     def _keep_replica(self, state: State, lowest: Mark) -> State:

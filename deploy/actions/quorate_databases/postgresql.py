@@ -1,5 +1,7 @@
 """A PostgreSQL server, as the steps and the agent change it."""
 
+from __future__ import annotations
+
 import json
 import os
 from collections.abc import Iterator
@@ -11,7 +13,7 @@ from .call import Address
 from .database import Database, Detail, Fence, State
 from .epochs import Mark, Stage
 from .findings import Finding, Weight
-from .outcome import Failed
+from .outcome import Denied, Failed, NotYet
 from .postgresql_state import (
     BEFORE_STOP,
     DEFAULT_PORT,
@@ -21,10 +23,12 @@ from .postgresql_state import (
     REPLICATION_FACTS,
     STANDBY_NAMES,
     STOP_SETTINGS,
+    WAIT_SETTINGS,
     PostgreSQLState,
     altered,
     has_commit_fence_mark,
     setting,
+    settings_before_stop,
     standby_name,
 )
 from .session import NOT_YET, Session
@@ -46,6 +50,26 @@ class PostgreSQL(Database):
 
     def __init__(self, name: str, address: Address | None, deadline: float) -> None:
         Session.__init__(self, name, postgresql_client.connect(address), deadline)
+
+    @staticmethod
+    def why_no_sessions() -> str | None:
+        from .postgresql_processes import Postmaster
+
+        postmaster = Postmaster.find()
+        return postmaster.why_no_sessions() if postmaster else None
+
+    @staticmethod
+    def end_sessions(own: State | None) -> None:
+        from .postgresql_processes import Postmaster
+
+        if postmaster := Postmaster.find():
+            postmaster.end_sessions(spared=own.facts["pid"] if own else 0)
+
+    def _failure(self, reason: str) -> Failed | NotYet:
+        # The first option of a session that older servers lack.
+        if 'unrecognized configuration parameter "idle_session_timeout"' in reason:
+            return Denied(f"{self.name} runs PostgreSQL 13 or older. Quorate needs PostgreSQL 14 or later")
+        return super()._failure(reason)
 
     def holds(self, condition: str) -> bool:
         return self.value(f"SELECT {condition}") == "t"
@@ -88,7 +112,7 @@ class PostgreSQL(Database):
         # The mark comes first, so that the watchdog cannot undo the rest.
         batch = marking(state, mark) if mark else []
         if state.fence() == Fence.PORT:
-            batch += self._shutting_out(state, mark or state.mark())
+            batch += self._shutting_out(state, mark or state.mark(), STOP_SETTINGS)
             clients = IS_UNSTOPPED_CLIENT
         else:
             batch += [END_CONFIRMER, *sql.reload(self.patience(), IS_READ_ONLY)]
@@ -98,7 +122,7 @@ class PostgreSQL(Database):
         # A commit of our own brings asynchronous commits to the disk, where the position counts them.
         self.batch(*batch, sql.local_transaction(writers.TEST_WRITE))
 
-    def _shutting_out(self, state: State, mark: Mark) -> list[str]:
+    def _shutting_out(self, state: State, mark: Mark, settings: dict[str, str]) -> list[str]:
         before = {name: value for name, value in altered(state).items() if name in STOP_SETTINGS}
         batch = []
         if has_commit_fence_mark(state):
@@ -107,7 +131,7 @@ class PostgreSQL(Database):
         if BEFORE_STOP not in altered(state):
             batch.append(sql.alter_system(BEFORE_STOP, json.dumps(before)))
 
-        missing = {name: value for name, value in STOP_SETTINGS.items() if altered(state).get(name, "").strip('"') != value}
+        missing = {name: value for name, value in settings.items() if altered(state).get(name, "").strip('"') != value}
         if not missing and setting(state, STANDBY_NAMES) == STOP_SETTINGS[STANDBY_NAMES]:
             return batch
         batch += [sql.alter_system(name, value) for name, value in missing.items()]
@@ -126,15 +150,10 @@ class PostgreSQL(Database):
         self.batch(*self._letting_in(state))
 
     def _letting_in(self, state: State) -> list[str]:
-        now = altered(state)
         batch = []
         if has_commit_fence_mark(state):
             batch += [*marking(state, state.mark()), sql.alter_system(READ_ONLY, None), sql.alter_system(STANDBY_NAMES, None)]
-        if BEFORE_STOP in now:
-            before = json.loads(now[BEFORE_STOP])
-            # What a person has changed meanwhile stays.
-            ours = [name for name, value in STOP_SETTINGS.items() if now.get(name, "").strip('"') == value]
-            batch += [sql.alter_system(name, before.get(name)) for name in reversed(ours)]
+        batch += [sql.alter_system(name, value) for name, value in settings_before_stop(state).items()]
         # The note goes last, so that an agent that is killed halfway leaves the rest to the next one.
         return [*batch, *sql.reload(self.patience()), sql.alter_system(BEFORE_STOP, None)]
 
@@ -147,9 +166,7 @@ class PostgreSQL(Database):
         if state.fence() == Fence.COMMIT:
             batch += [*sql.reload(self.patience()), *self._promoting(), sql.local_transaction(writers.RESUME_SUBSCRIPTIONS)]
         elif state.is_replica():
-            # A reader's session would outlive the promotion, and could then write.
-            batch += [*self._shutting_out(state, promoting), self._ending(IS_UNSTOPPED_CLIENT)]
-            batch += [*self._promoting(), *self._stopping_inner_writers()]
+            batch += [*self._shutting_out(state, promoting, WAIT_SETTINGS), *self._promoting(), *self._stopping_inner_writers()]
         self.batch(*batch, *marking(state, Mark(epoch, Stage.WRITER)), *sql.reload(self.patience()))
 
     def _promoting(self) -> list[str]:

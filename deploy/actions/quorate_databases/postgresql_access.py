@@ -1,7 +1,9 @@
 """Whether a standby would admit the primary's clients. pg_hba.conf is not replicated."""
 
+from __future__ import annotations
+
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
-from typing import Any
+from typing import Any, Union
 
 ACCESS_FACTS = """
     (SELECT jsonb_agg(rule ORDER BY line_number) FROM (SELECT line_number, type, database, user_name, address, netmask, auth_method
@@ -11,7 +13,7 @@ ACCESS_FACTS = """
             AND datname IS NOT NULL AND usename IS NOT NULL) AS client) AS clients"""
 
 Row = dict[str, Any]
-Network = IPv4Network | IPv6Network
+Network = Union[IPv4Network, IPv6Network]
 
 
 def shut_out(clients: list[Row], rules: list[Row]) -> set[str]:
@@ -52,4 +54,4 @@ def network_of(rule: Row, family: int) -> Network | None:
         return ip_network("0.0.0.0/0" if family == 4 else "::/0")
     if not rule["netmask"]:
         return None
-    return ip_network((rule["address"], int(ip_address(rule["netmask"])).bit_count()), strict=False)
+    return ip_network((rule["address"], f"{int(ip_address(rule['netmask'])):b}".count("1")), strict=False)

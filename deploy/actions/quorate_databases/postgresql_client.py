@@ -1,5 +1,7 @@
 """How to connect to PostgreSQL."""
 
+from __future__ import annotations
+
 import os
 from contextlib import suppress
 
@@ -33,7 +35,7 @@ def connect(address: Address | None) -> Client:
     if not address:
         return Psql([])
 
-    user = os.environ.get("PGUSER", "quorate")
+    user = remote_user()
     # Another psql may have a library or options of its own. A minimal Python lacks ctypes.
     if has_system_psql():
         with suppress(ImportError):
@@ -43,6 +45,20 @@ def connect(address: Address | None) -> Client:
                 target = {"host": address.host, "port": str(address.port), "user": user, "dbname": DATABASE}
                 return libpq.Pipeline(library, {**target, "application_name": "quorate", "options": SESSION_OPTIONS})
     return Psql([f"--host={address.host}", f"--port={address.port}", f"--username={user}"])
+
+
+def connect_to_database(name: str) -> Client:
+    """On this machine."""
+    return Psql([f"--dbname=dbname={quote_option(name)}"])
+
+
+def quote_option(value: str) -> str:
+    """For a connection string."""
+    return "'" + value.replace("\\", "\\\\").replace("'", "\\'") + "'"
+
+
+def remote_user() -> str:
+    return os.environ.get("PGUSER", "quorate")
 
 
 def has_system_psql() -> bool:

@@ -1,5 +1,7 @@
 """What would go wrong in a switch between two PostgreSQL servers."""
 
+from __future__ import annotations
+
 import re
 from collections.abc import Iterator
 
@@ -9,6 +11,7 @@ from .postgresql_access import ACCESS_FACTS, shut_out
 from .postgresql_state import (
     CAPACITIES,
     MARK,
+    PAST_THE_FENCE,
     READ_ONLY,
     RECOVERY_TARGETS,
     STANDBY_NAMES,
@@ -82,6 +85,10 @@ def review_promotion(survey: State, primary: State | None) -> Iterator[Finding]:
     if survey.fence() == Fence.PORT:
         if setting(survey, READ_ONLY) == "on" and not survey.needs_opening():
             yield Finding(Weight.UNFIT, f"{name} would stay read-only. Remove {READ_ONLY}")
+        source = setting(survey, "primary_conninfo")
+        if setting(survey, "server_version_num").startswith("14") and source and PAST_THE_FENCE not in source:
+            text = f"{name} could not reconnect to a fenced PostgreSQL 14. Add options={PAST_THE_FENCE} to its primary_conninfo"
+            yield Finding(Weight.WARNING, text)
     else:
         if survey.facts["overrides_writable_file"]:
             yield Finding(Weight.UNFIT, f"{name} would stay read-only. Remove the {READ_ONLY} that follows Quorate's postgresql.conf")

@@ -1,5 +1,7 @@
 """Building blocks for statements that wait and fail inside PostgreSQL, and so cost no round trip."""
 
+from __future__ import annotations
+
 LOCK = int.from_bytes(b"quorate", "big")
 FIRST_WAIT = 0.004
 WAIT_GROWTH = 4

@@ -1,5 +1,8 @@
 """What PostgreSQL says about itself, and what that means."""
 
+from __future__ import annotations
+
+import json
 import math
 import re
 
@@ -29,6 +32,10 @@ STOP_SETTINGS = {
     STANDBY_NAMES: "quorate_stopped",
     "synchronous_commit": "on",
 }
+# The option with which a connection gets in all the same.
+PAST_THE_FENCE = "-clocal_preload_libraries="
+# How a promoted server waits for its lease. It refuses no session, because a pooler would not try again for many seconds.
+WAIT_SETTINGS = {name: value for name, value in STOP_SETTINGS.items() if name != "local_preload_libraries"}
 # Exists while writes are stopped. It keeps what ALTER SYSTEM had set for these settings before.
 BEFORE_STOP = "quorate.before_stop"
 # A session that is newer than the stop is that of a person who has asked to get in. It may read.
@@ -40,11 +47,12 @@ RECOVERY_TARGETS = [f"recovery_target{suffix}" for suffix in ("", "_lsn", "_name
 SETTINGS = [*CAPACITIES, *RECOVERY_TARGETS, READ_ONLY, STANDBY_NAMES, "synchronous_commit", "primary_conninfo", "port", "wal_level"]
 SETTINGS += ["recovery_min_apply_delay", "superuser_reserved_connections", "reserved_connections", "unix_socket_directories"]
 SETTINGS += ["shared_preload_libraries", "max_logical_replication_workers", "max_replication_slots", "quorate.fence"]
+SETTINGS += ["allow_alter_system", "server_version_num"]
 
 # The control file learns of a new timeline only at the next checkpoint. The name of the WAL file begins with it.
 # After a restart, what was received stays at the beginning of a WAL file until the primary writes something new.
 REPLICATION_FACTS = f"""
-    SELECT is_replica, system_identifier::text AS system, extract(epoch FROM clock_timestamp()) AS time,
+    SELECT is_replica, pg_backend_pid() AS pid, system_identifier::text AS system, extract(epoch FROM clock_timestamp()) AS time,
         CASE WHEN is_replica THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) ELSE pg_current_wal_flush_lsn() END AS lsn,
         CASE WHEN NOT is_replica THEN pg_walfile_name(pg_current_wal_flush_lsn()) END AS wal_file,
         CASE WHEN is_replica THEN pg_is_wal_replay_paused() END AS is_paused,
@@ -97,8 +105,31 @@ def setting(state: State, name: str) -> str:
 
 def altered(state: State) -> dict[str, str]:
     """What ALTER SYSTEM has set. pg_file_settings would hide it after a typing error in another file."""
-    lines = re.findall(r"^\s*([\w.]+)[ =]+(?:'(.*)'|(\S+))", state.facts["altered"] or "", re.MULTILINE)
+    return parse_altered(state.facts["altered"] or "")
+
+
+def parse_altered(text: str) -> dict[str, str]:
+    lines = re.findall(r"^\s*([\w.]+)[ =]+(?:'(.*)'|(\S+))", text, re.MULTILINE)
     return {name.lower(): re.sub(r"(['\\])\1", r"\1", quoted) or bare for name, quoted, bare in lines}
+
+
+def settings_before_stop(state: State) -> dict[str, str | None]:
+    """What undoes a stop, with the missing library last. What a person has changed meanwhile stays."""
+    now = altered(state)
+    if BEFORE_STOP not in now:
+        return {}
+    before = json.loads(now[BEFORE_STOP])
+    return {name: before.get(name) for name, value in reversed(STOP_SETTINGS.items()) if now.get(name, "").strip('"') == value}
+
+
+def primary_options(state: State) -> dict[str, str]:
+    """Those of `primary_conninfo`, each with its quotes."""
+    return dict(re.findall(r"(\w+)\s*=\s*('(?:\\.|[^'\\])*'|\S*)", setting(state, "primary_conninfo")))
+
+
+def require_alter_system(state: State) -> None:
+    if setting(state, "allow_alter_system") == "off":
+        raise Failed(f"{state.name} has allow_alter_system = off, so Quorate can neither fence nor promote it. Turn that on")
 
 
 def has_commit_fence_mark(state: State) -> bool:
@@ -111,8 +142,7 @@ class PostgreSQLState(State):
         return bool(self.facts["is_replica"])
 
     def source(self) -> Address | None:
-        pairs = re.findall(r"(\w+)\s*=\s*('(?:\\.|[^'\\])*'|\S*)", setting(self, "primary_conninfo"))
-        options = {key: value.strip("'") for key, value in pairs}
+        options = {key: value.strip("'") for key, value in primary_options(self).items()}
         host = options.get("host") or options.get("hostaddr")
         port = options.get("port") or str(DEFAULT_PORT)
         return Address(host, int(port)) if host and port.isdecimal() else None
@@ -168,6 +198,7 @@ class PostgreSQLState(State):
         )
 
     def check_setup(self) -> None:
+        require_alter_system(self)
         if lines := self.facts["broken_lines"]:
             raise Failed(f"{self.name} cannot reload its configuration, because of an error at {lines[0]}")
         is_asynchronous = setting(self, "synchronous_commit") in ("off", "local") or self.facts["has_asynchronous_role"]

@@ -1,5 +1,7 @@
 """The command line and the exit codes."""
 
+from __future__ import annotations
+
 import json
 import os
 import sys
@@ -9,11 +11,12 @@ from . import steps
 from .alive import alive
 from .call import Call
 from .database import Database
-from .outcome import Done, Down, Failed, NotYet, Silent, Unreachable
+from .outcome import CannotRun, Done, Down, Failed, NotYet, Silent, Unreachable
 
 ACTIONS = {"lag": steps.lag, "fence": steps.fence, "catch-up": steps.catch_up, "promote": steps.promote, "alive": alive}
 FAILED = 1
 WRONG_USAGE = 2
+INTERRUPTED = 130
 
 
 def main(usage: str, kind: type[Database], local_command: Callable[[list[str]], Done | None]) -> int:
@@ -30,9 +33,12 @@ def main(usage: str, kind: type[Database], local_command: Callable[[list[str]], 
 
     try:
         done = local_command(arguments)
-    except (Failed, NotYet, OSError) as error:
+    except (Failed, NotYet, CannotRun, OSError) as error:
         print(error, file=sys.stderr)
         return FAILED
+    except KeyboardInterrupt:
+        print("interrupted", file=sys.stderr)
+        return INTERRUPTED
     if done is None:
         print(usage, end="", file=sys.stderr)
         return WRONG_USAGE
@@ -49,6 +55,9 @@ def answer_node(kind: type[Database], action: str, servers: list[str]) -> int:
         # A mistake in the arguments of `alive` must not look like a dead database.
         is_unknown = not isinstance(error, Down) if action == "alive" else isinstance(error, NotYet)
         return os.EX_TEMPFAIL if is_unknown else FAILED
+    except CannotRun as error:
+        print(json.dumps({"detail": str(error)}))
+        return os.EX_SOFTWARE
     print(json.dumps({key: value for key, value in done._asdict().items() if value is not None}))
     return os.EX_OK
 

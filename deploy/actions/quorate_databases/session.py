@@ -1,5 +1,7 @@
 """One connection to a server."""
 
+from __future__ import annotations
+
 import re
 import time
 from collections.abc import Callable

@@ -3,6 +3,9 @@
 Nobody can write while the steps run, and the servers may be far away. So a step reads all in one round trip, and acts in another.
 """
 
+from __future__ import annotations
+
+import sys
 import time
 from contextlib import closing
 
@@ -36,11 +39,12 @@ def reach_old_primary(old: Database, call: Call) -> None:
 
 
 def require_replica_of(replica: State, primary: Server) -> None:
+    rejoin = f"On its machine, run `{sys.argv[0]} rejoin {primary.addresses[-1]}`"
     if not replica.is_replica():
-        raise Failed(f"{replica.name} is no replica. Rejoin it to {primary.region}")
+        raise Failed(f"{replica.name} is no replica. {rejoin}")
     source = replica.source()
     if source not in primary.addresses:
-        raise Failed(f"{replica.name} replicates from {source or 'no single server'}, which is not {primary.region}")
+        raise Failed(f"{replica.name} replicates from {source or 'no single server'}, which is not {primary.region}. {rejoin}")
 
 
 def reaches(new: Database, seen: State, position: Position, call: Call) -> bool:

@@ -5,10 +5,10 @@ use std::time::Duration;
 use tonic::Status;
 
 use super::errors::invalid_field;
-use quorate_proto::v1;
+use quorate_proto::v1::{self, watchdog_report::Stoppage as Message};
 use quorate_rules::{
-    Briefing, Epoch, RosterRevision, TestCommit, Voucher, WatchdogId, WatchdogReport, WatchdogRole,
-    clip, is_host_and_port,
+    Briefing, Epoch, RosterRevision, Stoppage, TestCommit, Voucher, WatchdogId, WatchdogReport,
+    WatchdogRole, clip, is_host_and_port,
 };
 
 /// The longest text of a watchdog that the log keeps, in characters.
@@ -36,6 +36,12 @@ pub(super) fn read_report(
         }),
         fault: report.fault.map(|text| clip(&text, TEXT_LIMIT)),
         warning: report.warning.map(|text| clip(&text, TEXT_LIMIT)),
+        is_promising: report.is_promising,
+        stoppage: report.stoppage.map(|stoppage| match stoppage {
+            Message::IsStopped(true) => Stoppage::InForce,
+            Message::IsStopped(false) => Stoppage::Failed,
+            Message::StoppageEndedMsAgo(ms) => Stoppage::Ended(Duration::from_millis(ms)),
+        }),
     })
 }
 
@@ -53,6 +59,7 @@ pub(super) fn write(briefing: Briefing) -> v1::WatchdogBriefing {
         revision: Some(v1::RosterRevision { term, index }),
         is_listed: briefing.is_listed,
         vouchers: briefing.vouchers.into_iter().map(voucher).collect(),
+        is_provisional: briefing.is_provisional,
     }
 }
 

@@ -48,11 +48,11 @@ impl Sign {
             });
         }
         // Without a report, its fence is not in force yet.
-        let report = self.report.as_ref()?;
-        let is_due = is_urgent || service.should_log_report(report, now);
+        let report = self.report.as_ref()?.for_version(state.version().number);
+        let is_due = is_urgent || service.should_log_report(&report, now);
         is_due.then(|| Action::WatchdogReport {
             service: self.service.clone(),
-            report: Box::new(report.clone()),
+            report: Box::new(report),
             certificate: self.certificate.clone(),
         })
     }

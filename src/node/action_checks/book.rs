@@ -15,6 +15,9 @@ use quorate_rules::{
 /// For how long a pass counts, if slow checks keep the next one waiting.
 const PASS_TTL: Duration = CHECK_INTERVAL.saturating_mul(3);
 
+/// In the detail of a check, the reason follows this, up to a semicolon.
+const HOLDS_PLANNED: &str = "a planned switch would be held, because ";
+
 /// What the state wants checked for one service.
 pub(super) struct Wanted {
     pub revision: u64,
@@ -47,6 +50,7 @@ struct Check {
     is_optional: bool,
     turn: Turn,
     last: LastResult,
+    holds_planned: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -95,6 +99,7 @@ impl Book {
                         is_optional,
                         turn: Turn::DueAt(now),
                         last: LastResult::None,
+                        holds_planned: None,
                     },
                 }
             };
@@ -167,6 +172,11 @@ impl Book {
         let what = label(&check.call);
         let had_failed = matches!(check.last, LastResult::Failed(_));
 
+        check.holds_planned = answer.detail.split_once(HOLDS_PLANNED).map(|(_, rest)| {
+            let why = rest.split_once("; ").map_or(rest, |(first, _)| first);
+            clean(why)
+        });
+
         if answer.outcome == RuleOutcome::Pass {
             if had_failed {
                 info!(%service, %to, "the check of {what} passes again");
@@ -217,7 +227,9 @@ impl ServiceChecks {
             };
             failures.entry(check.call.to.clone()).or_insert(why);
         }
+        let mut needed = self.checks.iter().filter(|check| !check.is_optional);
         Some(ActionChecks {
+            holds_planned: needed.find_map(|check| check.holds_planned.clone()),
             revision: self.revision,
             from: self.from.clone(),
             failures,

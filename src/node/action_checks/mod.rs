@@ -52,7 +52,15 @@ impl Node {
                     }
                 }
             }
-            let summary = self.action_book().summary(Instant::now());
+            let mut summary = self.action_book().summary(Instant::now());
+            let version = self
+                .raft
+                .with_machine(|state: &ClusterState| state.version().number);
+            if !version.knows_own_fences() {
+                for checks in summary.values_mut() {
+                    checks.holds_planned = None;
+                }
+            }
             self.prober.tracker().set_action_checks(summary);
         }
     }

@@ -17,6 +17,7 @@ use crate::model::window;
 use crate::placement::facts::Placer;
 use crate::sabotage::Sabotage;
 use crate::service::state::ServiceState;
+use crate::service::watchdogs::stoppages::OwnFence;
 
 /// Whether the rules permit a switch of one service.
 #[derive(Debug, Clone, Copy)]
@@ -102,7 +103,9 @@ impl Checks<'_> {
             Rule::MinActive => self.min_active(&to.name, cause),
             Rule::Addresses => self.changed_addresses(to),
             Rule::Frozen => self.frozen(),
-            Rule::Steady => self.steady(to, cause),
+            Rule::Steady => self
+                .own_fence(cause)
+                .unwrap_or_else(|| self.steady(to, cause)),
             Rule::Drift if self.version.refuses_skipped_steps() && service.would_skip_steps() => {
                 RuleResult::new(rule, false, Sentence::SkipsSteps)
             }
@@ -198,6 +201,29 @@ impl Checks<'_> {
             is_whole_cluster,
             by,
             reason: Box::new(reason),
+        })
+    }
+
+    /// The rule `steady`, if the primary has not had its lease for long enough to be judged.
+    fn own_fence(&self, cause: &Cause) -> Option<RuleResult> {
+        let service = self.service;
+        let primary = service.primary()?;
+        let checks = match cause {
+            _ if !self.version.knows_own_fences() => return None,
+            Cause::Failover if service.is_live(primary) => return None,
+            // After one good check, the rule `active-down` holds the failover.
+            Cause::Failover => 1,
+            Cause::Short => service.config().policy.rise,
+            Cause::Degraded => service.config().policy.tolerance()?.among,
+            _ => return None,
+        };
+        let (detail, clears_at) = match service.own_fence(checks, self.now)? {
+            OwnFence::SinceRestore => (Sentence::NoLeaseSinceRestore(primary.clone()), None),
+            OwnFence::Until(end) => (Sentence::OwnFence(primary.clone()), Some(end)),
+        };
+        Some(RuleResult {
+            clears_at,
+            ..RuleResult::new(Rule::Steady, false, detail)
         })
     }
 

@@ -45,7 +45,7 @@ rules! {
     CandidateUp = "candidate-up",
     /// Neither the service nor the cluster is frozen.
     Frozen = "frozen",
-    /// The candidate has been up long enough, see `steady`.
+    /// The candidate has been up long enough, see `steady`, and the primary's database has had its lease for long enough.
     Steady = "steady",
     /// Nobody gave the record values of no region. Only an operator's switch checks this; the leader never overwrites them.
     Drift = "drift",

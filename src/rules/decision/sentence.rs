@@ -294,6 +294,16 @@ pub enum Sentence {
     /// From version 2 on.
     #[error("{server} has never passed, and {} of {} sites see it fail", .1.down, .1.sites, server = .0)]
     NeverPassed(String, Tally),
+    #[error(
+        "{0} may fail only because its database has had no lease, so its probes do not count yet"
+    )]
+    OwnFence(RegionName),
+    #[error(
+        "{0} may fail only because no watchdog there has heard of the restore: give each the address of a node"
+    )]
+    NoLeaseSinceRestore(RegionName),
+    #[error("{0} has stopped the writes, and the watchdogs have confirmed the switch")]
+    ConfirmedAfter(StepName),
     /// It came with an entry.
     #[error("{0}")]
     #[serde(untagged)]

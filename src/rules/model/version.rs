@@ -144,6 +144,11 @@ impl Version {
         self >= Self::V2
     }
 
+    /// Whether the log says when Quorate has kept a database from writing, and what a planned switch would wait for.
+    pub fn knows_own_fences(self) -> bool {
+        self >= Self::V2
+    }
+
     /// Whether a node's self-check says that it has no public port.
     pub fn reports_public_ports(self) -> bool {
         self >= Self::V2

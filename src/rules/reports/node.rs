@@ -366,6 +366,9 @@ pub struct ActionChecks {
     pub from: RegionName,
     /// The standbys for which a check did not pass, each with the first reason.
     pub failures: BTreeMap<RegionName, String>,
+    /// The first thing that a check would refuse in a planned switch, and accepts in an outage. From version 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holds_planned: Option<String>,
 }
 
 /// What a node found when it checked its rights to the services' records. It names only the services that are not in order.
@@ -506,6 +509,7 @@ impl Report {
                 checks
                     .failures
                     .values_mut()
+                    .chain(&mut checks.holds_planned)
                     .for_each(|why| *why = cut(why, REASON_LIMIT));
                 lines += checks.failures.len().max(1);
                 lines <= NAMED_SERVICES_LIMIT

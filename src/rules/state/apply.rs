@@ -217,11 +217,14 @@ impl State {
                 })
             }
             Action::Watchdog { service, region } => {
-                let watches_writers = self.version.number.watches_writers();
+                let version = self.version.number;
                 self.update(service, |state| {
                     state.note_watchdog(region, stamp.at);
-                    if watches_writers {
+                    if version.watches_writers() {
                         state.presume_commit(region, stamp.at);
+                    }
+                    if version.knows_own_fences() {
+                        state.note_stoppage(region, None, stamp.at);
                     }
                 })
             }
@@ -229,9 +232,12 @@ impl State {
                 service,
                 report,
                 certificate,
-            } => self.update(service, |state| {
-                state.take_watchdog_report(stamp, report, certificate)
-            }),
+            } => {
+                let version = self.version.number;
+                self.update(service, |state| {
+                    state.take_watchdog_report(stamp, report, certificate, version)
+                })
+            }
             Action::Upkeep { service, upkeep } => self
                 .service_mut(service)
                 .and_then(|state| Ok(state.keep_up(stamp, upkeep)?)),

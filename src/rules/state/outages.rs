@@ -38,6 +38,14 @@ impl State {
         let before = self.outages.clock;
         self.outages.clock.advance(stamp);
         let standstill = self.outages.clock.standstill_since(&before);
+        if let Some((from, until)) = standstill
+            && self.version.number.knows_own_fences()
+        {
+            self.update_each(
+                |service| service.may_have_lapsed_in(until.since(from)),
+                |service| service.roster.quorum_returned = Some(stamp.at),
+            );
+        }
         let named = self.note_in_outages(action);
         listener(self, Milestone::Applied { stamp, standstill });
         for name in &named {

@@ -140,10 +140,10 @@ impl State {
         }
     }
 
-    /// Whether the next sign of this region's watchdog starts the time until the alarm.
+    /// Whether the next sign of this region's watchdog starts the time until the alarm, or ends a wait for it.
     pub fn awaits_first_sign(&self, service: &ServiceState, region: &RegionName) -> bool {
         self.version.number.watches_writers()
             && service.primary() == Some(region)
-            && service.roster.last_commit().is_none()
+            && (service.roster.last_commit().is_none() || service.roster.quorum_returned.is_some())
     }
 }

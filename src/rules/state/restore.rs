@@ -6,12 +6,22 @@ use crate::log::holds::Freeze;
 use crate::model::names::{Epoch, Incarnation};
 use crate::model::service::LEASE;
 use crate::model::stamp::Stamp;
+use crate::service::state::ServiceState;
 use crate::state::State;
 
 impl State {
     /// The incarnation of a cluster that is restored now. `wall` is in ms since 1970; the number rises even if the clock is wrong.
     pub fn next_incarnation(&self, wall: u64) -> Incarnation {
         Incarnation(wall / 1_000).max(Incarnation(self.incarnation.0 + 1))
+    }
+
+    /// Whether the freeze of a restore is still on.
+    pub fn is_restore_unconfirmed(&self) -> bool {
+        let reason = self.holds.freeze.as_ref().map(|freeze| &freeze.reason);
+        matches!(
+            reason,
+            Some(Sentence::Restored | Sentence::RestoredFrozen { .. })
+        ) || self.services.values().any(ServiceState::is_unconfirmed)
     }
 
     /// Begins a new incarnation with a state that may be old. The caller replaces the voters.

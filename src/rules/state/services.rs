@@ -271,7 +271,7 @@ fn revise(
     state.readings.follow_file(before.config(), service);
     state
         .roster
-        .forget(stamp, |id| service.region(&id.region).is_none());
+        .keep_regions(stamp, |region| service.region(region).is_some());
     state
         .health
         .keep_regions(|region| service.region(region).is_some());

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::names::{Epoch, RegionName, WatchdogName};
 use crate::model::stamp::Stamp;
+use crate::model::version::Version;
 
 /// One watchdog of a service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -51,6 +52,9 @@ pub struct Briefing {
     pub is_listed: bool,
     /// The promises of all of these together replace the lease. Without any, only the lease counts.
     pub vouchers: Vec<Voucher>,
+    /// The cluster was restored, and no primary has written under a lease of its own yet. The lost cluster's promises may go on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_provisional: bool,
 }
 
 /// What a watchdog's region is to the cluster.
@@ -100,6 +104,32 @@ pub struct WatchdogReport {
     pub fault: Option<String>,
     /// What may stop writes later, such as a voucher that it cannot reach.
     pub warning: Option<String>,
+    /// Whether a promise that it gave may be outstanding. From version 2 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_promising: bool,
+    /// From version 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stoppage: Option<Stoppage>,
+}
+
+/// The last time that a watchdog had to keep a primary from writing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Stoppage {
+    /// It lasts, and the server has obeyed.
+    InForce,
+    /// The server runs and has not obeyed, so sessions that bypass the port may write.
+    Failed,
+    /// So long ago, it got the lease or became a replica.
+    Ended(Duration),
+}
+
+impl Stoppage {
+    pub(crate) fn age(self) -> Duration {
+        match self {
+            Self::InForce | Self::Failed => Duration::ZERO,
+            Self::Ended(age) => age,
+        }
+    }
 }
 
 /// The last proof that a server takes writes.
@@ -119,10 +149,24 @@ pub struct WatchdogCertificate {
 }
 
 impl WatchdogReport {
+    /// Without what this version cannot log.
+    #[must_use]
+    pub fn for_version(&self, version: Version) -> Self {
+        let is_known = version.knows_own_fences();
+        Self {
+            is_promising: self.is_promising && is_known,
+            stoppage: self.stoppage.filter(|_| is_known),
+            ..self.clone()
+        }
+    }
+
     /// Whether a switch or a person may be waiting for what has changed.
     pub fn is_news_after(&self, earlier: &Self) -> bool {
         let committed = |report: &Self| report.commit.map(|commit| commit.epoch);
+        let stage = |report: &Self| report.stoppage.as_ref().map(std::mem::discriminant);
         self.obeys > earlier.obeys
+            || self.is_promising != earlier.is_promising
+            || stage(self) != stage(earlier)
             || self.settled != earlier.settled
             || self.address != earlier.address
             || self.guards_port != earlier.guards_port

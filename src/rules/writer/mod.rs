@@ -14,12 +14,12 @@
 //!        briefing ▼ ▲ report                  briefing ▼ ▲ report
 //!        watchdog of the primary ◀── promise ── watchdog of a standby
 //! ```
-//! A primary asks for promises only while it cannot renew its lease. So a planned switch has none to wait for.
+//! A primary asks for promises only while it cannot renew its lease. A planned switch waits for their end before it fences.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `messages` | what watchdogs and cluster tell each other |
-//! | `watchdog`, `promises` | the rules of one watchdog. They run on its machine, and not in `apply` |
+//! | `watchdog`, `promises`, `server` | the rules of one watchdog. They run on its machine, and not in `apply` |
 //! | `roster` | what the cluster knows of each watchdog |
 //! | `upkeep` | what people do: pause, resume, forget |
 //! | `lease` | which region may write, or run jobs |
@@ -28,5 +28,6 @@ pub(crate) mod lease;
 pub(crate) mod messages;
 pub(crate) mod promises;
 pub(crate) mod roster;
+pub(crate) mod server;
 pub(crate) mod upkeep;
 pub(crate) mod watchdog;

@@ -1,5 +1,6 @@
 //! The watchdogs of a service, and the pause of their fence. It stays empty until cluster version 1.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,12 @@ pub struct Roster {
     last_commit: Option<LogTime>,
     /// The newest lease under which a primary has taken one.
     committed_epoch: Epoch,
+    /// When Quorate last kept each region's database from writing. From version 2 on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    stopped: BTreeMap<RegionName, LogTime>,
+    /// When a quorum returned after a lease may have run out, until the primary's watchdog has reported. From version 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) quorum_returned: Option<LogTime>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -198,6 +205,20 @@ impl Roster {
         self.committed_epoch = self.committed_epoch.max(epoch);
     }
 
+    pub(crate) fn note_stoppage(&mut self, region: &RegionName, at: LogTime) {
+        let last = self.stopped.entry(region.clone()).or_default();
+        *last = at.max(*last);
+    }
+
+    pub(crate) fn last_stoppage(&self, region: &RegionName) -> Option<LogTime> {
+        self.stopped.get(region).copied()
+    }
+
+    pub(crate) fn keep_regions(&mut self, stamp: Stamp, stays: impl Fn(&RegionName) -> bool) {
+        self.forget(stamp, |id| !stays(&id.region));
+        self.stopped.retain(|region, _| stays(region));
+    }
+
     pub(crate) fn begin_pause(&mut self, stamp: Stamp, pause: FencePause) {
         // They could never confirm its end.
         self.forget_silent(SIGN_TTL, stamp.at);
@@ -227,6 +248,9 @@ impl Roster {
     pub(crate) fn restore(&mut self, stamp: Stamp, epoch: Epoch) {
         // One that was silent at the time of the backup stays too: it may have returned.
         self.depose_writer(stamp, epoch);
+        for member in &mut self.members {
+            member.report.commit = None;
+        }
         if !self.members.is_empty() {
             self.revision = RosterRevision {
                 term: epoch.incarnation().start(),

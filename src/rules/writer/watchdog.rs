@@ -19,6 +19,7 @@ use crate::writer::messages::{
     Briefing, TestCommit, Voucher, WatchdogId, WatchdogReport, WatchdogRole,
 };
 use crate::writer::promises::{GivenPromises, NoPromise, PromiseRequest};
+use crate::writer::server::{Server, ServerAnswer, ServerOrder};
 
 /// The port closes this long before a lease ends, which leaves time to stop the writers that the kernel does not see.
 const LONGEST_MARGIN: Duration = Duration::from_secs(2);
@@ -55,29 +56,6 @@ impl Opening {
     }
 }
 
-/// What the server should do. The epoch is that of the decision in effect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum ServerOrder {
-    /// Take writes, and prove it.
-    Write(Epoch),
-    /// Take none, and refuse promotions up to this epoch.
-    Stop(Epoch),
-    /// Change nothing.
-    Look(Epoch),
-}
-
-/// The answer to an order.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum ServerAnswer {
-    Committed,
-    /// Another server of this region is the primary.
-    Passive,
-    /// Only a switch can make it writable.
-    Replica,
-    Primary,
-    Failed(String),
-}
-
 #[derive(Debug, Clone, Hash)]
 pub struct Watchdog {
     id: WatchdogId,
@@ -97,6 +75,7 @@ pub struct Watchdog {
     /// With the moment of its order.
     last_commit: Option<(Epoch, Duration)>,
     fault: Option<String>,
+    server: Server,
 }
 
 /// The part of a lease or a promise in which the port is open.
@@ -114,6 +93,10 @@ impl Watchdog {
         now: Duration,
     ) -> Self {
         let promised = memory.as_ref().and_then(|memory| memory.promised);
+        let had_lease = memory.as_ref().is_some_and(|memory| {
+            let role = memory.briefing.role;
+            role.has_lease() || role == WatchdogRole::Fenced
+        });
         let mut watchdog = Self {
             id,
             address,
@@ -129,6 +112,7 @@ impl Watchdog {
             readable_until: Duration::ZERO,
             last_commit: None,
             fault: None,
+            server: Server::new(had_lease),
         };
         match inherited {
             Opening::ToWrite { until } => watchdog.leased_until = until,
@@ -150,10 +134,14 @@ impl Watchdog {
         self.briefing().map(|briefing| briefing.role)
     }
 
-    /// Takes the cluster's answer to a request that was sent after the last answer. It overrides all promises.
+    /// Takes the cluster's answer to a request that was sent after the last answer. It overrides all promises, unless it is provisional.
     pub fn hear(&mut self, asked: Duration, mut briefing: Briefing) {
         use WatchdogRole::{Fenced, Paused, Standby, Successor, Waiting, Writer};
 
+        if self.goes_on_through_restore(asked, &briefing) {
+            self.has_heard = true;
+            return;
+        }
         if self.address.is_none() {
             briefing.vouchers.clear();
         }
@@ -188,6 +176,36 @@ impl Watchdog {
         self.leased_until = leased_until;
         self.briefing = Some(briefing);
         self.has_heard = true;
+    }
+
+    /// A restored cluster knows less than the watchdogs. Until it has a writer, they go on as if the nodes were still away.
+    ///
+    /// So the primary writes for as long as all others vouch for it. A pause is nobody's confirmation, and ends with one more lease.
+    fn goes_on_through_restore(&mut self, asked: Duration, heard: &Briefing) -> bool {
+        use WatchdogRole::{Paused, Standby, Waiting, Writer};
+
+        let Some(own) = &mut self.briefing else {
+            return false;
+        };
+        let goes_on = heard.is_provisional
+            && own.epoch.incarnation() < heard.epoch.incarnation()
+            && matches!(
+                (own.role, heard.role),
+                (Writer | Paused | Standby, Waiting) | (Standby, Standby)
+            )
+            && !Sabotage::RestoreStopsWrites.active();
+        if !goes_on {
+            return false;
+        }
+        if own.role == Paused {
+            own.role = Writer;
+            self.leased_until = asked + usable(own.length.min(heard.length));
+        }
+        // It obeys that roster too, if it asks all of its vouchers.
+        if heard.vouchers.iter().all(|it| own.vouchers.contains(it)) {
+            own.revision = heard.revision;
+        }
+        true
     }
 
     /// The cluster answers that it has no such service or region.
@@ -231,6 +249,7 @@ impl Watchdog {
     /// Takes the answer to an order that was given at `ordered`.
     pub fn take_answer(&mut self, ordered: Duration, order: ServerOrder, answer: ServerAnswer) {
         self.fault = None;
+        self.server.note(ordered, order, &answer);
         let Some(briefing) = &self.briefing else {
             return;
         };
@@ -239,7 +258,7 @@ impl Watchdog {
             WatchdogRole::Successor | WatchdogRole::Fenced
         );
         match (order, answer) {
-            (_, ServerAnswer::Failed(why)) => self.fault = Some(why),
+            (_, ServerAnswer::Failed(why) | ServerAnswer::Dead(why)) => self.fault = Some(why),
             (ServerOrder::Write(epoch), ServerAnswer::Committed) => {
                 self.last_commit = Some((epoch, ordered))
             }
@@ -385,6 +404,8 @@ impl Watchdog {
             }),
             fault: self.fault.clone(),
             warning: None,
+            is_promising: self.given.longest_outstanding(now).is_some(),
+            stoppage: self.server.stoppage(now),
         })
     }
 }

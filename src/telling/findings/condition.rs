@@ -39,6 +39,8 @@ pub enum Condition {
     DeadServer,
     /// A region or a server that gets traffic fails more often than `fall` allows.
     Degraded,
+    /// An old primary could not be stopped.
+    Unfenced,
     /// The steps of a switch need a person.
     Held,
     NoWrites,
@@ -94,6 +96,12 @@ impl Condition {
                 Urgent,
                 "has a wrong answer in DNS",
                 "have wrong answers in DNS",
+            ),
+            Self::Unfenced => (
+                "unfenced",
+                Urgent,
+                "may have two writers",
+                "may have two writers",
             ),
             Self::Held => (
                 "held",

@@ -102,7 +102,7 @@ impl ClusterState {
                     .is_some_and(|up| self.log_time().since(up) < SAME_OUTAGE)
         });
         let is_lasting = |defect: &Defect| match defect {
-            _ if !defect.is_hidden() || self.follows_from_drain(service, defect) => false,
+            _ if !defect.is_hidden() || self.follows_from_plan(service, defect) => false,
             Defect::MinActive(_) => !will_join,
             Defect::Standby {
                 why: Hindrance::Down,

@@ -1,6 +1,8 @@
 //! Whether the gates and steps of a failover would work, by the nodes' checks.
 
-use quorate_rules::{NoWrites, NodeId, RegionName, ServiceName, ServiceState, WriterObstacle};
+use quorate_rules::{
+    ActionChecks, NoWrites, NodeId, RegionName, ServiceName, ServiceState, WriterObstacle,
+};
 
 use crate::state::ClusterState;
 
@@ -68,6 +70,18 @@ impl ClusterState {
         defects
     }
 
+    /// What a live node has found for the present file and writer.
+    pub(crate) fn action_checks_at(
+        &self,
+        node: NodeId,
+        service: &ServiceState,
+    ) -> Option<&ActionChecks> {
+        let observations = self.electorate().live_observations(node)?;
+        let all = &observations.self_check.as_ref()?.actions;
+        all.get(&service.config().name)
+            .filter(|it| it.revision == service.revision() && Some(&it.from) == service.writer())
+    }
+
     fn failed_check(
         &self,
         node: NodeId,
@@ -75,15 +89,7 @@ impl ClusterState {
         standbys: &[&RegionName],
     ) -> Option<StepDefect> {
         let name = &service.config().name;
-        let self_check = self
-            .electorate()
-            .live_observations(node)?
-            .self_check
-            .as_ref();
-        let checks = self_check.and_then(|it| it.actions.get(name));
-        let Some(checks) = checks
-            .filter(|it| it.revision == service.revision() && Some(&it.from) == service.writer())
-        else {
+        let Some(checks) = self.action_checks_at(node, service) else {
             return Some(StepDefect::Unchecked);
         };
         let (to, why) = checks

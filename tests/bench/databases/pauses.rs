@@ -1,6 +1,6 @@
 //! From the old primary's last acknowledgement to the new one's first, with the port fence.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use crate::common::databases::{Deployment, FIRST_NODE_SITE, Fence, Kind, Settings, Side, now};
 use crate::each_round;
@@ -36,7 +36,7 @@ pub fn measure(table: &mut Table, rounds: u32) {
                 primary = primary.other();
                 add(
                     &format!("a planned switch, {distance}: pause of writes (goal: below 5), s"),
-                    switch(&mut deployment, primary, are_far),
+                    switch(&deployment, primary, are_far),
                 );
             }
             primary = primary.other();
@@ -51,7 +51,7 @@ pub fn measure(table: &mut Table, rounds: u32) {
     }
 }
 
-fn switch(deployment: &mut Deployment, to: Side, are_far: AreFar) -> f64 {
+fn switch(deployment: &Deployment, to: Side, are_far: AreFar) -> f64 {
     let began = now();
     let distance = deployment.add_distance(are_far);
     deployment.await_watchdogs();
@@ -62,7 +62,7 @@ fn switch(deployment: &mut Deployment, to: Side, are_far: AreFar) -> f64 {
     let missing = deployment.lost_at(to, began);
     assert!(missing.is_empty(), "{missing:?}");
     deployment.rejoin(to.other());
-    let [last, first] = handover(deployment, to);
+    let [last, first] = deployment.handover(to);
     first.saturating_sub(last).as_secs_f64()
 }
 
@@ -82,18 +82,9 @@ fn fail_over(deployment: &mut Deployment, to: Side) -> (f64, f64) {
     deployment.heal();
     deployment.start_watchdog(old);
     deployment.rejoin(old);
-    let [_, first] = handover(deployment, to);
+    let [_, first] = deployment.handover(to);
     (
         first.saturating_sub(died).as_secs_f64(),
         decided.duration_since(time_of_death).unwrap().as_secs_f64(),
     )
-}
-
-fn handover(deployment: &Deployment, to: Side) -> [Duration; 2] {
-    let writes = deployment.writes();
-    let last = writes
-        .iter()
-        .rposition(|write| write.side != to)
-        .expect("the old primary has written");
-    [writes[last].acknowledged, writes[last + 1].acknowledged]
 }

@@ -43,7 +43,7 @@ END
         ;;
     # The server must run for these two.
     set-up) exec "${client[@]}" --user=quorate < "$actions/mariadb$fence.sql" ;;
-    rejoin) exec "$actions/mariadb" rejoin "$@" ;;
+    rejoin) exec "${PROGRAM:-$actions/mariadb}" rejoin "$@" ;;
     run) exec setpriv --pdeathsig KILL mariadbd "--defaults-file=$home/my.cnf" ${fence:+--read-only} "$@" ;;
     admin) exec "${client[@]}" --user=quorate ${1:+"--execute=$1"} ;;
     app) MYSQL_PWD=app exec "${client[@]}" --user=app ${1:+"--execute=$1"} ;;

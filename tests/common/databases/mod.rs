@@ -13,8 +13,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::net::TcpListener;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
+use tokio::time::timeout;
 
 pub use self::family::Family;
 pub use self::server::{Kind, Server};
@@ -86,6 +88,18 @@ pub enum Probes {
     /// It outlives its database.
     Application,
     ApplicationAndDatabase,
+    /// It fails while it cannot reach its database, as behind the fence.
+    ApplicationOnDatabase,
+}
+
+/// What runs beside each server, under the port fence.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Beside {
+    Watchdog,
+    /// It has `--follow`.
+    Follower,
+    /// Also `PgBouncer`, which all clients use.
+    FollowerAndPooler,
 }
 
 /// What varies in the service file.
@@ -96,8 +110,9 @@ pub struct Settings {
     pub outage: &'static str,
     pub wait: Wait,
     pub probes: Probes,
-    /// Only the start of a deployment reads it.
+    /// Only the start of a deployment reads these two.
     pub fence: Fence,
+    pub beside: Beside,
 }
 
 impl Settings {
@@ -107,16 +122,35 @@ impl Settings {
         wait: Wait::UnlessFenced,
         probes: Probes::DatabasePort,
         fence: Fence::Commit,
+        beside: Beside::Watchdog,
     };
 }
 
-/// It accepts connections for as long as the runtime lives.
-fn start_application(runtime: &Runtime, net: &Net) -> SocketAddr {
+/// It accepts connections for as long as the runtime lives. It answers a request with the state of its database's port.
+fn start_application(runtime: &Runtime, net: &Net, database: SocketAddr) -> SocketAddr {
     let listener = runtime
         .block_on(TcpListener::bind((net.gateway(), 0)))
         .unwrap();
     let address = listener.local_addr().unwrap();
-    runtime.spawn(async move { while listener.accept().await.is_ok() {} });
+    let answer = move |mut stream: TcpStream| async move {
+        if stream.read(&mut [0; 4_096]).await? > 0 {
+            let reached = timeout(Duration::from_millis(400), TcpStream::connect(database)).await;
+            let status = if matches!(reached, Ok(Ok(_))) {
+                200
+            } else {
+                503
+            };
+            let head =
+                format!("HTTP/1.1 {status} \r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
+            stream.write_all(head.as_bytes()).await?;
+        }
+        std::io::Result::Ok(())
+    };
+    runtime.spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(answer(stream));
+        }
+    });
     address
 }
 
@@ -125,6 +159,7 @@ pub struct Deployment {
     pub clients: Vec<Family>,
     watchdogs: [Option<Family>; 2],
     fence: Fence,
+    beside: Beside,
     certificates: [Person; 2],
     pub cluster: Cluster,
     servers: [Server; 2],
@@ -145,8 +180,15 @@ impl Deployment {
         let net = Net::build(FIRST_NODE_SITE - 1 + nodes)?;
         let dns = DnsServer::bind_on(net.gateway(), ZONE, &["app"])?;
         let runtime = Runtime::new().unwrap();
-        let applications = Side::BOTH.map(|_| start_application(&runtime, &net));
-        let servers = Server::pair(kind, settings.fence, &net);
+        let mut servers = Server::pair(kind, settings.fence, &net);
+        let applications =
+            [0, 1].map(|side| start_application(&runtime, &net, servers[side].address));
+        if settings.beside == Beside::FollowerAndPooler {
+            if !available("pgbouncer", "pgbouncer") {
+                return None;
+            }
+            servers.iter_mut().for_each(Server::start_pooler);
+        }
         let traps = tempfile::tempdir().unwrap();
 
         let mut tables = rfc2136(dns.address(), dns.address());
@@ -160,11 +202,13 @@ impl Deployment {
                 servers[1].address
             );
         }
-        let _ = writeln!(
-            tables,
-            "[notify.alarm]\ntype = 'exec'\ntopics = ['no-writes']\nprogram = '/usr/bin/tee'\narguments = ['--append', '{}/alarms']",
-            traps.path().display()
-        );
+        for (name, topics) in [("alarms", "topics = ['no-writes']"), ("notices", "")] {
+            let _ = writeln!(
+                tables,
+                "[notify.{name}]\ntype = 'exec'\n{topics}\nprogram = '/usr/bin/tee'\narguments = ['--append', '{}/{name}']",
+                traps.path().display()
+            );
+        }
         let place = |node: u8| Place {
             ip: net.site(FIRST_NODE_SITE + node),
             netns: Some(net.space(FIRST_NODE_SITE + node)),
@@ -179,6 +223,7 @@ impl Deployment {
             clients: vec![],
             watchdogs: [None, None],
             fence: settings.fence,
+            beside: settings.beside,
             certificates: Side::BOTH
                 .map(|side| make_person(&cluster.pki(), side.name(), "watchdog")),
             applications,
@@ -211,13 +256,17 @@ impl Deployment {
         };
         let ([west, east], database_probe) = match settings.probes {
             Probes::DatabasePort => (Side::BOTH.map(|side| self.server(side).address), ""),
-            Probes::Application => (self.applications, ""),
+            Probes::Application | Probes::ApplicationOnDatabase => (self.applications, ""),
             Probes::ApplicationAndDatabase => (self.applications, "database_probe = 'alive'"),
+        };
+        let probe = |address| match settings.probes {
+            Probes::ApplicationOnDatabase => format!("http = 'http://{address}/'"),
+            _ => format!("tcp = '{address}'"),
         };
         let file = fs::read_to_string(format!("{HERE}/service.toml"))
             .unwrap()
-            .replace("WEST", &west.to_string())
-            .replace("EAST", &east.to_string())
+            .replace("WEST", &probe(west))
+            .replace("EAST", &probe(east))
             .replace("OUTAGE", settings.outage)
             .replace("LEASE", settings.lease)
             .replace("DATABASE_PROBE", database_probe)
@@ -248,6 +297,34 @@ impl Deployment {
         fs::read_to_string(self.traps.path().join("alarms")).unwrap_or_default()
     }
 
+    /// The notices that would have woken somebody.
+    pub fn pages(&self) -> Vec<Value> {
+        let text = fs::read_to_string(self.traps.path().join("notices")).unwrap_or_default();
+        let messages = serde_json::Deserializer::from_str(&text).into_iter::<Value>();
+        let notices = messages.flatten().map(|message| message["notice"].clone());
+        notices
+            .filter(|notice| notice["is_planned"] == false && notice["is_over"] == false)
+            .collect()
+    }
+
+    /// The text and the cause of a finding of this kind.
+    pub fn finding(&self, kind: &str) -> Option<String> {
+        let status = self.status();
+        let mut findings = status["findings"].as_array()?.iter();
+        let found = findings.find(|finding| finding["kind"] == kind)?;
+        Some(format!("{} {}", found["text"], found["cause"]))
+    }
+
+    /// When the last write elsewhere was acknowledged, and when the first one of this side after it.
+    pub fn handover(&self, to: Side) -> [Duration; 2] {
+        let writes = self.writes();
+        let last = writes
+            .iter()
+            .rposition(|write| write.side != to)
+            .expect("the old primary has written");
+        [writes[last].acknowledged, writes[last + 1].acknowledged]
+    }
+
     pub fn status(&self) -> Value {
         self.cluster.app().unwrap_or_default()
     }
@@ -264,9 +341,9 @@ impl Deployment {
         });
     }
 
-    pub fn rejoin(&mut self, side: Side) {
+    pub fn rejoin(&self, side: Side) {
         let primary = self.server(side.other()).address;
-        self.server_mut(side).rejoin(primary);
+        self.server(side).rejoin(primary);
     }
 
     /// What both sides have acknowledged, in that order.

@@ -2,6 +2,7 @@
 # One PostgreSQL server of a test:   postgresql.sh DIRECTORY HOST:PORT VERB [ARGUMENT…]
 #
 # It has the port fence if DIRECTORY has a file `port-fence`. A file `settings` there adds to its configuration.
+# POSTGRESQL_PROGRAMS may name the directory of another version, and PROGRAM a wrapper of Quorate's program.
 set -euo pipefail
 home=$1 address=$2 verb=$3
 shift 3
@@ -9,7 +10,7 @@ actions=${0%/*}/../../../deploy/actions
 fence=
 [[ ! -e $home/port-fence ]] || fence=-port-fence
 versions=(/usr/lib/postgresql/*/bin)
-export PATH=${versions[-1]}:$PATH PGDATA=$home/data PGHOST=$home PGPORT=${address#*:} PGUSER=quorate PGPASSWORD=secret-of-a-test LC_ALL=C
+export PATH=${POSTGRESQL_PROGRAMS:-${versions[-1]}}:$PATH PGDATA=$home/data PGHOST=$home PGPORT=${address#*:} PGUSER=quorate PGPASSWORD=secret-of-a-test LC_ALL=C
 # The server refuses to run as root, and another user could not enter the test's directory.
 unprivileged=(unshare --map-user=65534 --map-group=65534)
 client=(psql --no-psqlrc --quiet --no-align --tuples-only --set=ON_ERROR_STOP=1 --dbname=postgres)
@@ -37,15 +38,15 @@ CREATE TABLE numbers (number bigint PRIMARY KEY); GRANT ALL ON numbers TO app;
 END
         ;;
     copy) pg_basebackup --dbname="postgresql://$1" --pgdata="$PGDATA" --write-recovery-conf --checkpoint=fast --no-sync ;;
-    # The server must be stopped.
+    # The server that this starts is no child of the test. `end` stops it.
     rejoin)
-        # A lease that lapses on a busy machine ends the sessions of all other names.
-        export PGAPPNAME=quorate PGOPTIONS=-clocal_preload_libraries=
-        # pg_rewind's own recovery from a crash would be shut out like any session.
-        [[ -z $fence || -e $PGDATA/standby.signal ]] || "${unprivileged[@]}" postgres --single -c local_preload_libraries= postgres < /dev/null
-        psql "postgresql://$1/postgres" --command=CHECKPOINT
-        "${unprivileged[@]}" pg_rewind --source-server="postgresql://$1/postgres" --target-pgdata="$PGDATA" --write-recovery-conf --no-sync
+        unset INVOCATION_ID
+        # Only from the server's own namespace can its process be examined.
+        user=/proc/$(head -n 1 "$PGDATA/postmaster.pid" 2> /dev/null || true)/ns/user
+        [[ ! -e $user ]] || unprivileged=(nsenter "--user=$user" --preserve-credentials)
+        XDG_STATE_HOME=$home/state exec "${unprivileged[@]}" "${PROGRAM:-$actions/postgresql}" rejoin "$@"
         ;;
+    end) [[ ! -e $PGDATA/postmaster.pid ]] || "${unprivileged[@]}" pg_ctl stop --mode="$1" --silent || true ;;
     run)
         configure
         exec "${unprivileged[@]}" setpriv --pdeathsig QUIT postgres < /dev/null

@@ -70,7 +70,16 @@ pub struct Server {
     pub address: SocketAddr,
     namespace: String,
     process: Option<Child>,
+    pooler: Option<Family>,
     home: TempDir,
+}
+
+pub struct Suspension(Pid);
+
+impl Drop for Suspension {
+    fn drop(&mut self) {
+        let _ = kill(self.0, Signal::SIGCONT);
+    }
 }
 
 impl Server {
@@ -81,6 +90,7 @@ impl Server {
             address: (net.site(site), 5000).into(),
             namespace: net.space(site),
             process: None,
+            pooler: None,
             home: tempfile::tempdir().unwrap(),
         });
         if fence == Fence::Port {
@@ -216,7 +226,7 @@ impl Server {
         format!(
             "{driver};host={};port={}",
             self.address.ip(),
-            self.address.port()
+            self.pooler.as_ref().map_or(self.address.port(), |_| 6432)
         )
     }
 
@@ -259,17 +269,62 @@ impl Server {
             let _ = kill(Pid::from_raw(process.id().try_into().unwrap()), signal);
             let _ = process.wait();
         }
+        if self.kind == Kind::PostgreSql {
+            let _ = self.command(&["end", "immediate"]).output();
+        }
     }
 
-    pub fn rejoin(&mut self, primary: SocketAddr) {
-        let primary = primary.to_string();
-        if self.kind == Kind::PostgreSql {
-            self.crash();
-            self.run(&["rejoin", &primary]);
-            self.start();
-        } else {
-            self.run(&["rejoin", &primary, "--discard"]);
-        }
+    pub fn rejoin(&self, primary: SocketAddr) {
+        await_that("the server rejoins", || {
+            let mut rejoin = self.command(&["rejoin", &primary.to_string(), "--discard"]);
+            let output = rejoin.output().unwrap();
+            eprint!("{}", String::from_utf8_lossy(&output.stderr));
+            output.status.success()
+        });
+    }
+
+    /// The agent's program for a watchdog with `--follow`. Its `rejoin` runs as the server's user does.
+    pub fn program_that_rejoins(&self) -> String {
+        let script = format!("{HERE}/{}.sh", self.kind.name());
+        let home = self.home.path().display();
+        self.write(
+            "program",
+            &format!(
+                "#!/bin/bash\n[[ $1 != rejoin ]] || exec '{script}' '{home}' {} \"$@\"\nexec '{}' \"$@\"\n",
+                self.address,
+                self.kind.program()
+            ),
+        );
+        self.shell("chmod +x program");
+        format!("{home}/program")
+    }
+
+    /// Starts `PgBouncer` with its defaults. Clients that start later use it.
+    pub fn start_pooler(&mut self) {
+        let (ip, port) = (self.address.ip(), self.address.port());
+        self.write("users", "\"app\" \"app\"\n");
+        let settings = format!(
+            "[databases]\n* = host={ip} port={port}\n[pgbouncer]\nlisten_addr = {ip}\nunix_socket_dir =\nauth_file = {}\n",
+            self.file("users").display()
+        );
+        self.write("pooler.ini", &settings);
+        let settings = self.file("pooler.ini");
+        let command = [
+            "unshare",
+            "--map-user=65534",
+            "--map-group=65534",
+            "pgbouncer",
+            settings.to_str().unwrap(),
+        ];
+        self.pooler = Some(Family(self.spawn_beside("pooler.log", &command)));
+    }
+
+    /// While the result lives, the server begins no session, and serves those that exist.
+    pub fn suspend(&self) -> Suspension {
+        let process = self.process.as_ref().unwrap().id();
+        let process = Pid::from_raw(process.try_into().unwrap());
+        kill(process, Signal::SIGSTOP).unwrap();
+        Suspension(process)
     }
 
     /// The rows that it has. A lease that lapses ends the query, so it may take several.
@@ -293,7 +348,7 @@ impl Drop for Server {
         if !std::thread::panicking() {
             return;
         }
-        for name in ["server.log", "watchdog.log"] {
+        for name in ["server.log", "watchdog.log", "pooler.log"] {
             let log = self.read(name);
             let is_of_client = |line: &str| {
                 [

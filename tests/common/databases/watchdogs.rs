@@ -5,7 +5,7 @@ use std::fs;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use super::{Deployment, Family, Fence, Side, await_that};
+use super::{Beside, Deployment, Family, Fence, Side, await_that};
 use crate::common::programs;
 
 impl Deployment {
@@ -38,8 +38,14 @@ impl Deployment {
                     .sites()
                     .map(|site| self.net.site(site).to_string())
                     .collect();
+                let (follow, program) = if self.beside == Beside::Watchdog {
+                    (String::new(), program)
+                } else {
+                    let other = self.server(side.other()).address;
+                    (format!("--follow {other}"), server.program_that_rejoins())
+                };
                 format!(
-                    "watchdog run app {region} --name db --port {} --exempt {} --vouch {}:7703 --state-dir state -- '{program}' agent",
+                    "watchdog run app {region} --name db --port {} --exempt {} --vouch {}:7703 --state-dir state {follow} -- '{program}' agent",
                     server.address.port(),
                     exempt.join(","),
                     server.address.ip()

@@ -26,6 +26,8 @@ struct Server {
     is_cut_off: bool,
     /// It answers nobody.
     is_dead: bool,
+    /// Its process runs all the same.
+    is_deaf: bool,
     /// It answers, and takes no writes.
     is_stuck: bool,
     /// By its agent.
@@ -126,6 +128,10 @@ impl Databases {
         self.server(region).is_dead = is_dead;
     }
 
+    pub fn set_deaf(&mut self, region: &RegionName, is_deaf: bool) {
+        self.server(region).is_deaf = is_deaf;
+    }
+
     pub fn set_stuck(&mut self, region: &RegionName, is_stuck: bool) {
         self.server(region).is_stuck = is_stuck;
     }
@@ -134,7 +140,8 @@ impl Databases {
     pub fn obey(&mut self, region: &RegionName, order: ServerOrder) -> ServerAnswer {
         let server = self.server(region);
         match (order, server.source.is_some()) {
-            _ if server.is_dead => ServerAnswer::Failed("the server is dead".to_owned()),
+            _ if server.is_deaf => ServerAnswer::Failed("the server does not answer".to_owned()),
+            _ if server.is_dead => ServerAnswer::Dead("the server is dead".to_owned()),
             (ServerOrder::Write(_), true) => ServerAnswer::Passive,
             (ServerOrder::Write(epoch), false)
                 if server.is_writable() && server.epoch <= epoch.0 =>

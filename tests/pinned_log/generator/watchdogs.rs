@@ -95,6 +95,8 @@ pub fn report_of(
         }),
         fault: None,
         warning: None,
+        is_promising: false,
+        stoppage: None,
     }
 }
 

@@ -35,13 +35,14 @@ const FLAGS: [(&str, u8, &str); 8] = [
     ("protected", 0, "not-protected"),
 ];
 /// The kinds that always get a notice, and after how many seconds.
-const NOTICE_DELAYS: [(&str, u64); 13] = [
+const NOTICE_DELAYS: [(&str, u64); 14] = [
     ("wrong-answer", 0),
     ("silent-nameserver", 60),
     ("region-down", 0),
     ("overload", 0),
     ("frozen", 0),
     ("no-writes", 2),
+    ("unfenced", 5),
     ("blocked", 10),
     ("stuck", 10),
     ("drift", 10),

@@ -1,12 +1,12 @@
 //! Invariants 25 and 26: Quorate's own troubles stop no writes, and an alarm is on while there are none.
 
 use super::LOOK_INTERVAL;
-use super::case::Case;
+use super::case::{Case, Decision};
 use super::court::{Court, Excuse, unless};
-use crate::simulation::script::{Fault, Region};
+use crate::simulation::script::{Command, Fault, Region};
 use crate::simulation::trace::script_time;
 use crate::simulation::world::actions::name_of;
-use crate::simulation::world::writers::Writer;
+use crate::simulation::world::writers::{Writer, WriterLease};
 
 const ALARM_LIMIT: u64 = 15_000;
 /// What `time_to_log` allows a cluster that nothing has shaken.
@@ -32,6 +32,7 @@ pub struct Availability {
 
 impl Availability {
     pub fn look(&mut self, case: &Case<'_>, court: &mut Court) {
+        judge_restore(case, court);
         let Some(primary) = case.poll.primary.filter(|_| case.file.has_database()) else {
             return;
         };
@@ -116,7 +117,8 @@ impl Availability {
         } else {
             "25/vouched"
         };
-        match promised_epoch(case, region, writer, has_nodes) {
+        let lease = writer.lease.filter(|lease| lease.at > case.service.born_at);
+        match promised_epoch(case, region, lease, has_nodes) {
             Ok(epoch) if writer.failed_at > case.ago(LOOK_INTERVAL) => self.stops.push(Stop {
                 check,
                 region,
@@ -137,17 +139,73 @@ impl Availability {
     }
 }
 
+/// A primary that writes on the promises of all others goes on through a restore, until the restored cluster gives it a lease.
+fn judge_restore(case: &Case<'_>, court: &mut Court) {
+    let Some(restored) = case.world.restored_at.filter(|_| case.file.has("fence")) else {
+        return;
+    };
+    for region in case.file.servers.regions() {
+        let writer = case.writer(region);
+        let lease = writer.lease.filter(|lease| lease.at < restored);
+        if lease.is_none() || writer.wrote_at + LOOK_INTERVAL < restored {
+            continue;
+        }
+        let goes_on = promised_epoch(case, region, lease, false).and_then(|epoch| {
+            let mut runs = case.world.actions.runs.iter();
+            unless(
+                runs.any(|run| run.app == case.app && run.epoch > epoch),
+                "a switch has begun",
+            )?;
+            let mut commands = case.seen.commands_since(0);
+            unless(
+                commands.any(|command| *command == Command::Remove(case.app)),
+                "the service was removed",
+            )?;
+            Ok(writer.wrote_at > writer.failed_at)
+        });
+        court.judge("25/restore", goes_on, || {
+            format!("every watchdog vouches for {region}, and the restore has stopped its writes")
+        });
+    }
+}
+
+/// No region is left for a port that only Quorate's own troubles have closed.
+pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
+    if !["failover", "degraded", "short"].contains(&decision.cause) {
+        return;
+    }
+    let from = decision.switch.from.as_deref();
+    let Some(region) = from.and_then(|name| name.parse::<Region>().ok()) else {
+        return;
+    };
+    let memory = case.file.detection() + case.longest_lease() + 30_000;
+    let healths = || case.deployment.during(case.last(memory));
+    let servers = case.file.of(region);
+    if !healths().any(|health| health.fenced.meets(servers)) {
+        return;
+    }
+    let has_reason = !case.had_sound_watchdog(region, memory)
+        || healths().any(|health| (health.troubled - health.fenced).meets(servers));
+    court.judge(
+        "25/own-fence",
+        case.had_version(0).map(|()| has_reason),
+        || {
+            format!(
+                "only Quorate has stopped {region}: {}",
+                decision.switch.summary
+            )
+        },
+    );
+}
+
 /// The epoch of the lease under which writes must go on.
 fn promised_epoch(
     case: &Case<'_>,
     region: Region,
-    writer: &Writer,
+    lease: Option<WriterLease>,
     has_nodes: bool,
 ) -> Result<u64, Excuse> {
-    let lease = writer
-        .lease
-        .filter(|lease| lease.at > case.service.born_at)
-        .ok_or("it has had no lease")?;
+    let lease = lease.ok_or("it has had no lease")?;
     unless(
         case.had_fault(LOOK_INTERVAL, |fault| {
             fault.stops_database() == Some((case.app, region))

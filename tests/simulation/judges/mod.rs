@@ -84,6 +84,7 @@ impl Panel {
                 servers::judge,
                 destinations::judge,
                 gates::judge,
+                availability::judge,
             ] {
                 judge(case, &decision, court);
             }

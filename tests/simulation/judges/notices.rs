@@ -184,6 +184,7 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
                 .all(|found| found.kind != "high-ttl"),
             "stuck" | "drift" => is_at_rest && verdict.stalled.is_none() && verdict.drift.is_none(),
             "no-writes" => verdict.no_writes.is_none(),
+            "fenced" => verdict.findings.iter().all(|found| found.kind != "fenced"),
             "watchdog" => {
                 verdict.watchdog_warnings.is_empty() && poll.up.contains(service.file().servers)
             }

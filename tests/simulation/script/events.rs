@@ -154,11 +154,15 @@ events! {
         "watchdog-apart" => WatchdogApart(service: App, region: Region),
         /// Its disk hangs.
         "watchdog-disk" => WatchdogDisk(service: App, region: Region),
-        /// The database's machine is off. With this and the next two, the region's servers still pass their probes.
+        /// The database's machine is off. With this and the next three, the region's servers still pass their probes.
         "reboot" => Reboot(service: App, region: Region),
         "database-dead" => DatabaseDead(service: App, region: Region),
+        /// It runs, and admits no new session: neither the agent's nor that of a step.
+        "database-deaf" => DatabaseDeaf(service: App, region: Region),
         /// It answers, and takes no writes.
         "database-stuck" => DatabaseStuck(service: App, region: Region),
+        /// The probes read the database, and so fail while the port fence keeps its port closed.
+        "probes-need-port" => ProbesNeedPort(service: App),
     }
 }
 
@@ -335,7 +339,9 @@ impl Fault {
 
     pub fn kills_database(&self) -> Option<(App, Region)> {
         match *self {
-            Self::DatabaseDead(app, region) | Self::Reboot(app, region) => Some((app, region)),
+            Self::DatabaseDead(app, region)
+            | Self::DatabaseDeaf(app, region)
+            | Self::Reboot(app, region) => Some((app, region)),
             _ => None,
         }
     }

@@ -59,9 +59,11 @@ impl Script {
             | Fault::WatchdogDisk(app, region)
             | Fault::Reboot(app, region)
             | Fault::DatabaseDead(app, region)
+            | Fault::DatabaseDeaf(app, region)
             | Fault::DatabaseStuck(app, region) => self
                 .check_servers(app.into(), region.servers())
                 .and(self.check_database(app)),
+            Fault::ProbesNeedPort(app) => self.check_database(app),
             Fault::PrimaryDown(app) | Fault::RunFails(app, _) => self.check_service(app.into()),
             Fault::NameFails(scope, _)
             | Fault::NameLags(scope, _)

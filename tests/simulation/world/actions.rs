@@ -14,7 +14,7 @@ use super::servers::Deployment;
 use super::writers::Writer;
 use crate::model::steps::databases::{Databases, answer};
 use crate::simulation::cluster::current_machine;
-use crate::simulation::script::{Action, App, Fault, Region, ServiceFile};
+use crate::simulation::script::{Action, App, Fault, Region, Servers, ServiceFile};
 
 const CALL_DELAY: u64 = 100;
 
@@ -101,6 +101,15 @@ impl Actions {
         let databases = self.databases.get_mut(&app)?;
         databases.pass(now - databases.now);
         Some(databases)
+    }
+
+    /// The servers of the regions in which the port fence keeps clients out.
+    pub fn closed_ports(&self, file: &ServiceFile) -> Servers {
+        let is_closed = |region: &Region| {
+            file.has("fence") && !self.databases[&file.app].is_open(&name_of(*region))
+        };
+        let closed = file.servers.regions().filter(is_closed);
+        closed.map(|region| file.of(region)).collect()
     }
 
     /// The database of a dead region is the worst case: it is cut off, and its own clients go on writing.

@@ -77,8 +77,8 @@ impl World {
             .expect("a service of the script");
         let health = deployment.health();
         let log = deployment.access_log.entry((seat, server)).or_default();
-        let fails =
-            health.dead.meets(server) || health.grey.meets(server) && log.len().is_multiple_of(3);
+        let fails = (health.dead | health.closed).meets(server)
+            || health.grey.meets(server) && log.len().is_multiple_of(3);
 
         let hits = |scope: Scope, servers: Servers| scope.covers(app) && servers.meets(server);
         let replies = self.faults.active().iter().map(|fault| match *fault {

@@ -89,7 +89,8 @@ impl World {
         self.records.publish(now, &self.faults);
         if has_changed || now.is_multiple_of(servers::LOAD_INTERVAL) {
             for (app, deployment) in &mut self.deployments {
-                deployment.advance(now, &self.faults, self.records.served(*app));
+                let closed = self.actions.closed_ports(&deployment.file);
+                deployment.advance(now, &self.faults, self.records.served(*app), closed);
                 self.actions.follow_outages(now, deployment);
             }
         }

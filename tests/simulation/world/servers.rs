@@ -18,6 +18,10 @@ pub struct Health {
     pub overloaded: Servers,
     /// They fail every third request.
     pub grey: Servers,
+    /// They fail their probes, because their database's port is closed.
+    pub closed: Servers,
+    /// Those of the closed that have no other fault.
+    pub fenced: Servers,
     /// All that have any fault, for any site.
     pub troubled: Servers,
 }
@@ -43,7 +47,7 @@ impl Deployment {
         }
     }
 
-    pub fn advance(&mut self, now: u64, faults: &Faults, served: Servers) {
+    pub fn advance(&mut self, now: u64, faults: &Faults, served: Servers, closed: Servers) {
         let app = self.file.app;
         let mut health = Health::default();
         for fault in faults.active() {
@@ -95,6 +99,11 @@ impl Deployment {
         health.overloaded = health.overloaded - health.dead;
         health.dead = health.dead | health.overloaded;
         health.troubled = health.troubled | health.dead | health.grey;
+        if faults.has(&Fault::ProbesNeedPort(app)) {
+            health.fenced = closed - health.troubled;
+            health.troubled = health.troubled | closed;
+            health.closed = closed;
+        }
         if health != self.health() {
             self.history.push((now, health));
         }

@@ -67,6 +67,7 @@ impl Writer {
             &name,
             faults.any(|fault| fault.kills_database() == Some((app, region))),
         );
+        databases.set_deaf(&name, faults.has(&Fault::DatabaseDeaf(app, region)));
         databases.set_stuck(&name, faults.has(&Fault::DatabaseStuck(app, region)));
         self.run_watchdog(app, region, faults, databases);
         if databases.takes_writes(&name) {

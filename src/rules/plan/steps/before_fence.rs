@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::decision::cause::Cause;
 use crate::decision::preflight::Preflight;
 use crate::decision::procedure::{Procedure, StepRun};
+use crate::decision::switch::Switch;
 use crate::model::action::ActionCall;
 use crate::model::names::StepName;
 use crate::model::step::Work;
@@ -20,7 +21,7 @@ impl Sequencer<'_> {
     /// What must happen before a switch that is ready in all else takes the lease away.
     pub(super) fn move_before_fence(
         &self,
-        cause: &Cause,
+        switch: &Switch,
         procedure: &Procedure,
     ) -> Option<NextMove> {
         let service = self.service;
@@ -39,7 +40,7 @@ impl Sequencer<'_> {
         if let Some(pause) = service.paused() {
             return hold(pause);
         }
-        let has_users = procedure.is_planned || *cause == Cause::Degraded;
+        let has_users = procedure.is_planned || switch.cause == Cause::Degraded;
         if !has_users
             || matches!(procedure.preflight, Some(Preflight::Skipped { .. }))
             || Sabotage::NoPreflight.active()
@@ -48,6 +49,9 @@ impl Sequencer<'_> {
         }
         if let Some(obstacle) = self.obstacle_of_watchdogs(procedure) {
             return hold(obstacle);
+        }
+        if let Some(wait) = self.wait_that_would_pause_writes(switch, procedure) {
+            return Some(wait);
         }
 
         match &procedure.preflight {
@@ -76,6 +80,32 @@ impl Sequencer<'_> {
             }
             _ => Some(NextMove::Check(self.checks_before_fence(procedure))),
         }
+    }
+
+    /// Whatever the new primary would wait for, it waits for while the old one still writes.
+    fn wait_that_would_pause_writes(
+        &self,
+        switch: &Switch,
+        procedure: &Procedure,
+    ) -> Option<NextMove> {
+        let (service, to, now) = (self.service, &procedure.to, self.checks.now);
+        let mut running = service.roster.running_in(to, now);
+        if let Some(member) = running.find(|member| member.report.is_promising) {
+            let why = WriterObstacle::Promising(member.id().clone());
+            let waited = now.since(procedure.last_progress(switch.authorised.at));
+            if waited < self.patience_with_promises(now) {
+                return Some(NextMove::Wait(StepWait::BeforeFence(why)));
+            }
+            // The users of a degraded region suffer more from a switch that never comes.
+            if procedure.is_planned {
+                return Some(NextMove::Hold(StepHold::BeforeFence {
+                    service: service.config().name.clone(),
+                    why,
+                }));
+            }
+        }
+        let left = service.wait_for_poolers(to, now);
+        (!left.is_zero()).then(|| NextMove::Wait(StepWait::Poolers(to.clone(), left)))
     }
 
     fn obstacle_of_watchdogs(&self, procedure: &Procedure) -> Option<WriterObstacle> {

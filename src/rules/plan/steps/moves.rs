@@ -60,6 +60,10 @@ pub enum StepWait {
     Sign(RegionName),
     #[error("the promotion waits, because {0}")]
     Watchdog(WriterObstacle),
+    #[error("nothing is fenced yet, because {0}")]
+    BeforeFence(WriterObstacle),
+    #[error("nothing is fenced for {}: {region} has only just admitted clients again, and a pooler there may not have tried yet", human_duration(*.1), region = .0)]
+    Poolers(RegionName, Duration),
     #[error("it waits for a test commit in {0}")]
     Commit(RegionName),
 }

@@ -26,6 +26,9 @@ use crate::writer::roster::RosterMember;
 /// A watchdog that has missed a report is the likelier cause than what it said last.
 const OVERDUE_AFTER: Duration = Duration::from_secs(7);
 
+/// A step that took so long is not called "no wait".
+const NOTABLE_WAIT: Duration = Duration::from_secs(1);
+
 /// What comes next in the steps of one service.
 #[derive(Debug, Clone, Copy)]
 pub struct Sequencer<'a> {
@@ -105,7 +108,7 @@ impl<'a> Sequencer<'a> {
                 let obstacle = self
                     .missing_consent(pending, procedure)
                     .or_else(|| self.outdated_rule(pending, procedure))
-                    .or_else(|| self.move_before_fence(&pending.cause, procedure));
+                    .or_else(|| self.move_before_fence(pending, procedure));
                 return Some(obstacle.unwrap_or(NextMove::Proceed(Advance::Release)));
             }
             if is_past(StepPhase::Promote) {
@@ -296,7 +299,7 @@ impl<'a> Sequencer<'a> {
             )
         };
         let released = procedure.released.map_or(self.checks.now, |stamp| stamp.at);
-        let patience = with_margin(service.longest_lease(released)) + WATCHDOG_PATIENCE;
+        let patience = self.patience_with_promises(released);
         Some(if self.checks.now.since(released) < patience {
             NextMove::Wait(StepWait::Watchdog(why))
         } else {
@@ -310,6 +313,11 @@ impl<'a> Sequencer<'a> {
         })
     }
 
+    /// How long it may take until the promises that were given before `since` are confirmed as over.
+    pub(super) fn patience_with_promises(&self, since: LogTime) -> Duration {
+        with_margin(self.service.longest_lease(since)) + WATCHDOG_PATIENCE
+    }
+
     fn move_of_lease_wait(&self, procedure: &Procedure, unless: Option<&StepName>) -> NextMove {
         let service = self.service;
         let from = &procedure.from;
@@ -321,7 +329,15 @@ impl<'a> Sequencer<'a> {
                 .writer()
                 .is_some_and(|it| it.waits_only_for(from))
         {
-            return NextMove::end_step(StepStatus::Done, Sentence::SparedBy(fence.clone()));
+            let started = procedure.current().and_then(|run| run.started);
+            let has_waited = self.checks.version.knows_own_fences()
+                && started.is_some_and(|it| self.checks.now.since(it.at) >= NOTABLE_WAIT);
+            let why = if has_waited {
+                Sentence::ConfirmedAfter(fence.clone())
+            } else {
+                Sentence::SparedBy(fence.clone())
+            };
+            return NextMove::end_step(StepStatus::Done, why);
         }
         let released = procedure.released.map_or(self.checks.now, |stamp| stamp.at);
         if fence.is_none() && !service.had_watchdog(from, released) {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::model::names::{Epoch, LogTime, RegionName};
 use crate::model::stamp::Stamp;
+use crate::model::version::Version;
 use crate::service::grants::{LeaseKind, NoLease};
 use crate::service::state::ServiceState;
 use crate::writer::messages::{
@@ -39,7 +40,24 @@ impl ServiceState {
             } else {
                 vec![]
             },
+            is_provisional: self.is_provisional(),
         }
+    }
+
+    /// Whether the watchdogs may go on with the promises of a lost cluster.
+    fn is_provisional(&self) -> bool {
+        let incarnation = self.epoch().incarnation();
+        let mut own = self
+            .switches()
+            .take_while(|switch| switch.epoch.incarnation() == incarnation);
+        // A primary that vouches ends another's promises itself, before it writes.
+        let may_get_lease = self.primary().filter(|_| !self.is_unconfirmed());
+        let mut beside_it = may_get_lease
+            .into_iter()
+            .flat_map(|region| self.roster.members_of(region));
+        !self.roster.has_committed_since(Epoch(incarnation.start()))
+            && own.all(|switch| switch.procedure.is_none())
+            && beside_it.all(RosterMember::vouches)
     }
 
     fn role_of(&self, region: &RegionName, now: LogTime) -> WatchdogRole {
@@ -104,6 +122,7 @@ impl ServiceState {
         stamp: Stamp,
         report: &WatchdogReport,
         certificate: &WatchdogCertificate,
+        version: Version,
     ) {
         let region = &report.id.region;
         if self.config().region(region).is_none() {
@@ -112,7 +131,14 @@ impl ServiceState {
         self.note_watchdog(region, stamp.at);
         self.roster.list(stamp, self.floor(), report, certificate);
 
-        if self.primary() == Some(region) {
+        let mut is_writer = self.primary() == Some(region);
+        if version.knows_own_fences() {
+            self.note_stoppage(region, report.stoppage, stamp.at);
+            // After a restore, it may write on promises while the records cannot be adopted.
+            is_writer |= self.primary().is_none() && report.commit.is_some();
+        }
+
+        if is_writer {
             self.roster.expect_commits(stamp.at);
             if let Some(commit) = report.commit {
                 self.roster

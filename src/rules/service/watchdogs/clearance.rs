@@ -39,6 +39,10 @@ pub enum WriterObstacle {
         "no test commit has ever succeeded, and {0} has never had a watchdog in force, so it may have the primary"
     )]
     UnseenPrimary(RegionName),
+    #[error(
+        "{0} still vouches for a primary that has missed the nodes, and writes would pause until that promise ends"
+    )]
+    Promising(WatchdogId),
 }
 
 impl WriterObstacle {
@@ -46,7 +50,7 @@ impl WriterObstacle {
     pub fn region(&self) -> Option<&RegionName> {
         match self {
             Self::Paused { .. } => None,
-            Self::Fault(id, _) | Self::MayBePaused(id) => Some(&id.region),
+            Self::Fault(id, _) | Self::MayBePaused(id) | Self::Promising(id) => Some(&id.region),
             Self::NoWatchdog { region, .. }
             | Self::Unacquainted(_, region)
             | Self::Unsettled(region)

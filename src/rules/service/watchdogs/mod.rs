@@ -1,6 +1,8 @@
-//! What a service knows of its watchdogs: their `signs`, the `briefing` that they get, pauses (`keeping`), and what holds a fence (`clearance`).
+//! What a service knows of its watchdogs: their `signs`, the `briefing` that they get, pauses (`keeping`), what holds a fence
+//! (`clearance`), and when they have stopped writes (`stoppages`).
 
 pub(crate) mod briefing;
 pub(crate) mod clearance;
 pub(crate) mod keeping;
 pub(crate) mod signs;
+pub(crate) mod stoppages;

@@ -17,6 +17,7 @@ pub(super) const KINDS: &[FindingKind] = &[
     FindingKind::NO_WRITES,
     FindingKind::WATCHDOG,
     FindingKind::WATCHDOG_CERTIFICATE,
+    FindingKind::NO_PLANNED_SWITCH,
 ];
 
 impl FindingKind {
@@ -99,5 +100,28 @@ fn expiring_watchdogs(survey: &Survey<'_>) -> Option<Finding> {
     Some(
         Finding::about(Topic::WatchdogCertificate(survey.name.clone()), text)
             .with_command(survey.advice(Advice::WatchdogList)),
+    )
+}
+
+impl FindingKind {
+    pub const NO_PLANNED_SWITCH: Self = Self(&Kind {
+        in_service: Some(no_planned_switch),
+        ..Kind::new("no-planned-switch", Condition::Warning)
+    });
+}
+
+fn no_planned_switch(survey: &Survey<'_>) -> Option<Finding> {
+    let Survey { state, service, .. } = *survey;
+    let mut checks = state
+        .voters()
+        .keys()
+        .filter_map(|node| state.action_checks_at(*node, service));
+    let why = checks.find_map(|checks| checks.holds_planned.clone())?;
+    let text = "a planned switch would be held";
+    let finding = survey.finding(FindingKind::NO_PLANNED_SWITCH, "", text);
+    Some(
+        finding
+            .because(why)
+            .with_command(survey.advice(Advice::Drill)),
     )
 }

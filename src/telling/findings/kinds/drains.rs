@@ -198,9 +198,10 @@ impl ClusterState {
             && !Sabotage::RingForDrained.active()
     }
 
-    /// Whether a defect lies in a region that people have taken out of service.
-    pub(crate) fn follows_from_drain(&self, service: &ServiceState, defect: &Defect) -> bool {
-        let is_aside = |region| self.is_set_aside(service, region);
+    /// Whether a defect lies in a region that people have drained, or that a planned switch has fenced.
+    pub(crate) fn follows_from_plan(&self, service: &ServiceState, defect: &Defect) -> bool {
+        let is_aside =
+            |region| self.is_set_aside(service, region) || self.is_fenced_by_plan(service, region);
         match defect {
             Defect::Standby { region, .. }
             | Defect::Unproven { region, .. }

@@ -8,6 +8,7 @@ mod cluster;
 mod database;
 mod dns;
 mod drains;
+mod fences;
 mod outage;
 mod probes;
 mod protection;
@@ -25,6 +26,7 @@ pub(super) const BY_SUBJECT: &[&[FindingKind]] = &[
     probes::KINDS,
     dns::KINDS,
     database::KINDS,
+    fences::KINDS,
     rollout::KINDS,
     protection::KINDS,
     cluster::KINDS,

@@ -209,6 +209,9 @@ impl FindingKind {
 fn region_down(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
     let Survey { state, service, .. } = *survey;
     service.down_since(region)?;
+    if state.is_only_fenced(service, region) {
+        return None;
+    }
     let mut text = format!("region {region} is down");
     // After an election all sites report again, which takes a moment.
     let tally = state.health(service).tally(region);
@@ -240,6 +243,9 @@ fn word_region_up(
     OpenNotice { state, service, .. }: &OpenNotice<'_>,
     region: &RegionName,
 ) -> String {
+    if service.down_since(region).is_some() && state.is_only_fenced(service, region) {
+        return format!("region {region} answers again, and is fenced");
+    }
     if service
         .dead_server_with_traffic()
         .is_some_and(|(its, _)| its == region)

@@ -112,7 +112,7 @@ fn not_protected(survey: &Survey<'_>) -> Option<Finding> {
         .with_command(survey.advice(Advice::Explain))
         .explained(explanations.and_then(|all| all.first().copied()))
         .planned_if(
-            has_hidden && hidden().all(|it| survey.state.follows_from_drain(survey.service, it)),
+            has_hidden && hidden().all(|it| survey.state.follows_from_plan(survey.service, it)),
         )
         // While the active region is down, the failover or the notice `blocked` says it all.
         .with_notice_if(has_hidden && survey.status.failover == FailoverStatus::NotNeeded);
@@ -134,6 +134,9 @@ fn explanation(survey: &Survey<'_>, defect: &Defect) -> Option<FindingKind> {
         Defect::Drift => FindingKind::DRIFT,
         Defect::Steps(StepDefect::Pending(_)) => FindingKind::SWITCH,
         Defect::Steps(StepDefect::NoWrites(_)) => FindingKind::NO_WRITES,
+        Defect::Standby { region, .. } if survey.state.is_fenced_off(survey.service, region) => {
+            FindingKind::FENCED
+        }
         Defect::Nodes(Gap::NoMajority | Gap::TooFewSites { .. })
             if !survey.state.all_nodes_see() =>
         {
@@ -212,7 +215,7 @@ fn at_risk(survey: &Survey<'_>) -> Option<Finding> {
             .planned_if(
                 survey
                     .state
-                    .follows_from_drain(survey.service, &Defect::Nodes(gap.clone())),
+                    .follows_from_plan(survey.service, &Defect::Nodes(gap.clone())),
             )
             .with_notice_if(gap.is_about_regions() && explanation.is_none()),
     )

@@ -214,6 +214,7 @@ fn the_need_for_approval_keeps_no_notice_open() {
             actions: [(
                 name(),
                 ActionChecks {
+                    holds_planned: None,
                     revision: cluster.service("app").revision(),
                     from: region("eu"),
                     failures: [].into(),

@@ -41,6 +41,8 @@ impl Cluster {
             }),
             fault: None,
             warning: None,
+            is_promising: false,
+            stoppage: None,
         });
         let mut certificate = WatchdogCertificate::default();
         change(&mut report, &mut certificate);

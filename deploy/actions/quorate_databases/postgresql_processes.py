@@ -1,0 +1,66 @@
+"""PostgreSQL's processes on this machine. They can be seen and ended when the server admits no session."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+SOCKET_DIRECTORIES = ("/run/postgresql", "/tmp")
+# In the title of a process. A replica's connection writes nothing, and neither do the nodes.
+WRITER_TITLE = re.compile(r" \[local\]|\([0-9]+\)|logical replication .*worker|pg_cron (?!launcher)")
+HARMLESS_TITLE = re.compile(r"(^postgres|[^ ]): (walsender|quorate postgres) ")
+
+
+class Postmaster(NamedTuple):
+    pid: int
+    data: Path
+
+    @classmethod
+    def find(cls) -> "Postmaster | None":
+        """By the lock file beside its socket."""
+        host = os.environ.get("PGHOST", "")
+        ports = (os.environ.get("PGPORT") or os.environ.get("QUORATE_PORTS") or "5432").split(",")
+        for directory in [host] if host.startswith("/") else SOCKET_DIRECTORIES:
+            for port in ports:
+                with suppress(OSError, ValueError):
+                    pid, data, *_ = Path(directory, f".s.PGSQL.{port.strip()}.lock").read_text().splitlines()
+                    # After a crash, the file names a process that may be anybody's.
+                    if os.path.samefile(f"/proc/{pid}/cwd", data):
+                        return cls(int(pid), Path(data))
+        return None
+
+    def why_no_sessions(self) -> str | None:
+        """Why it would begin no session, although those that exist may work."""
+        with suppress(OSError):
+            if status_of(self.pid)[0] in "Tt":
+                return "its postmaster is suspended"
+            if "stopping" in (self.data / "postmaster.pid").read_text().split():
+                return "it is shutting down"
+        return None
+
+    def end_sessions(self, spared: int) -> None:
+        """Of a primary. No commit is acknowledged after the signal has arrived."""
+        if (self.data / "standby.signal").exists():
+            return
+        for pid in self._children():
+            with suppress(OSError):
+                title = Path(f"/proc/{pid}/cmdline").read_bytes().decode(errors="replace")
+                if pid != spared and WRITER_TITLE.search(title) and not HARMLESS_TITLE.search(title):
+                    os.kill(pid, signal.SIGTERM)
+
+    def _children(self) -> Iterator[int]:
+        for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
+            with suppress(OSError):
+                if status_of(pid)[1] == self.pid:
+                    yield pid
+
+
+def status_of(pid: int) -> tuple[str, int]:
+    """Its state, and its parent."""
+    state, parent, *_ = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+    return state.decode(), int(parent)

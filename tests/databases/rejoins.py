@@ -1,0 +1,170 @@
+"""A switch, an outage, and the way back after each. harness.py has the usage."""
+
+import os
+import pty
+import re
+import subprocess
+
+from harness import (
+    HAS_PORT_FENCE,
+    IS_POSTGRESQL,
+    PATIENCE,
+    PORTS,
+    Server,
+    await_no_lag,
+    call,
+    insert,
+    play,
+    run,
+    start_pair,
+    switch,
+    until,
+)
+
+
+def refusal(server, *arguments):
+    done = server.attempt("rejoin", *arguments)
+    assert done.returncode == 1, done
+    return done.stderr
+
+
+def answer(server, primary, word):
+    """What `rejoin` says at a terminal, and its exit code."""
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, f"{word}\n".encode())
+    done = subprocess.run([*server.script, "rejoin", primary.address], stdin=terminal, capture_output=True, text=True, timeout=PATIENCE, check=False)
+    os.close(keyboard)
+    os.close(terminal)
+    server.take_back()
+    return done.stderr, done.returncode
+
+
+def copies(server):
+    return sorted(server.home.glob("data-before-rejoin-*"))
+
+
+def is_replica_of(primary, replica):
+    primary.do("app", insert())
+    await_no_lag(primary, replica)
+    until("the replica has the same rows", lambda: replica.numbers() == primary.numbers())
+    return replica.do("app", "SELECT 1") == "1"
+
+
+def cut_off(old, new):
+    """The replica receives nothing more."""
+    await_no_lag(old, new)
+    if IS_POSTGRESQL:
+        new.configure("primary_conninfo", f"'host=127.0.0.1 port={PORTS[2]} user=quorate password=secret-of-a-test'")
+        until("replication has ended", lambda: not new.read("SELECT pid FROM pg_stat_wal_receiver WHERE status = 'streaming'"))
+    else:
+        new.do("admin", "STOP SLAVE IO_THREAD")
+
+
+def fail_over(old, new, epoch):
+    old.lose_lease(epoch - 1)
+    run("promote", old, new, epoch)
+    new.gain_lease(epoch)
+
+
+def after_a_planned_switch_nothing_is_asked(west, east):
+    west.do("app", insert())
+    switch(west, east, 2)
+    east.gain_lease(2)
+    assert f"rejoin {east.address}`" in call("lag", east, west, 2)["detail"]
+
+    assert "is writable" in refusal(east, west.address, "--discard")
+    assert "is this server" in refusal(west, west.address, "--discard")
+    if IS_POSTGRESQL:
+        # Autovacuum does the same, and no user's data is in it.
+        west.do("admin", "BEGIN READ WRITE; SET LOCAL synchronous_commit = local; ANALYZE numbers; COMMIT")
+        with (west.home / "data/pg_hba.conf").open("a") as rules:
+            rules.write("# only at west\n")
+        west.configure("work_mem", "'5MB'")
+
+    west.do("rejoin", f"127.0.0.1:{PORTS[2]}", west.address, east.address)
+    west.take_back()
+    assert is_replica_of(east, west) and not copies(west)
+    if IS_POSTGRESQL:
+        assert "only at west" in (west.home / "data/pg_hba.conf").read_text() and west.do("app", "SHOW work_mem") == "5MB"
+        assert "already" in west.do("rejoin", east.address)
+
+    switch(east, west, 3)
+    west.gain_lease(3)
+    east.rejoin(west)
+    assert is_replica_of(west, east)
+
+
+def after_an_outage_lost_writes_are_shown_and_kept(west, east):
+    cut_off(west, east)
+    for _ in range(3):
+        west.do("app", insert())
+    rows = west.numbers()
+    fail_over(west, east, 4)
+    west.crash()
+    assert refusal(west, east.address)
+    west.start()
+
+    said = refusal(west, east.address)
+    assert f"has writes that {east.address} lacks" in said and west.numbers() == rows
+    if not IS_POSTGRESQL:
+        west.rejoin(east, "--discard")
+        assert is_replica_of(east, west)
+        return
+    assert "3 transactions" in said and re.search(r"3 changes in public\.numbers of the database postgres", said)
+    assert "no copy can be kept" in refusal(west, east.address, "--discard", "--keep", f"{west.home}/data")
+    assert answer(west, east, "n")[1] == 1 and west.numbers() == rows and not copies(west)
+
+    said, code = answer(west, east, "y")
+    (kept,) = copies(west)
+    assert code == 0 and str(kept) in said and is_replica_of(east, west)
+    reader = Server("copy", PORTS[2])
+    kept.rename(reader.home / "data")
+    reader.start()
+    assert reader.numbers() == rows
+    reader.crash()
+
+
+def a_commit_counts_although_its_changes_had_arrived(west, east):
+    if not IS_POSTGRESQL:
+        return
+    session = east.begin(f"BEGIN; {insert()}", "admin")
+    east.do("app", insert())
+    cut_off(east, west)
+    session.communicate("ANALYZE numbers; COMMIT;", PATIENCE)
+    fail_over(east, west, 5)
+    assert "1 transaction," in refusal(east, west.address)
+    east.rejoin(west, "--discard", "--keep", "nowhere")
+    assert is_replica_of(west, east) and not copies(east)
+
+
+def a_new_copy_needs_consent_and_can_be_repeated(west, east):
+    if not IS_POSTGRESQL or not HAS_PORT_FENCE:
+        return
+    switch(west, east, 6)
+    east.gain_lease(6)
+    east.configure("wal_keep_size", "0")
+    for _ in range(3):
+        east.do("admin", f"{insert()}; SELECT pg_switch_wal()")
+        east.do("admin", "CHECKPOINT")
+    assert "wal_keep_size" in refusal(west, east.address)
+
+    # The primary refuses the copy when the old data is gone already.
+    rules = east.home / "data/pg_hba.conf"
+    usual = rules.read_text()
+    rules.write_text(f"host replication all all reject\n{usual}")
+    east.reload()
+    assert "Run the command again" in refusal(west, east.address, "--discard")
+    rules.write_text(usual)
+    east.reload()
+    assert "has not ended" in refusal(west, east.address)
+    west.rejoin(east, "--discard")
+    assert is_replica_of(east, west) and west.do("app", "SHOW work_mem") == "5MB"
+
+
+play(
+    start_pair,
+    after_a_planned_switch_nothing_is_asked,
+    after_an_outage_lost_writes_are_shown_and_kept,
+    a_commit_counts_although_its_changes_had_arrived,
+    a_new_copy_needs_consent_and_can_be_repeated,
+)
