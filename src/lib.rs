@@ -217,8 +217,8 @@
 //!     drain waits until its target can be spared.
 //! 24. No record keeps a dead address while a placement with live ones is allowed. If a rule holds it, the same alarm is on as for a
 //!     dead region. A spread keeps dead addresses, with an alarm of its own.
-//! 25. With vouching, no loss of nodes stops writes while all watchdogs reach each other, unless a fence phase has begun or a restore is
-//!     unconfirmed.
+//! 25. With vouching, no loss of nodes stops writes while all watchdogs reach each other, unless a fence phase has begun. Neither
+//!     does a restore. No region is left only because the nodes have withheld its lease.
 //! 26. While a majority is connected and the active region takes no writes, an alarm is on.
 //! 27. While a majority is connected and each of its syncs ends within S, there is a leader, and invariant 9 holds with 10 S added, and
 //!     as much again for an election. A slow disk causes no election.

@@ -112,6 +112,10 @@ impl FakeChannels {
         format!("{head}url_file = '{}'\n", file.display())
     }
 
+    pub fn address(&self) -> std::net::SocketAddr {
+        self.server.address
+    }
+
     pub fn take_down(&self, path: &'static str) {
         self.received.lock().unwrap().down.insert(path);
     }

@@ -169,7 +169,7 @@ fn a_suspended_postmaster_loses_its_sessions_and_raises_the_alarm() {
         deployment
             .pages()
             .iter()
-            .any(|page| page["finding"] == "unfenced/app/west")
+            .any(|page| page.contains("could not be stopped"))
     });
     drop(suspension);
     await_that("the old primary is stopped", || {

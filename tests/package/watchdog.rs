@@ -24,9 +24,13 @@ struct Machine {
 
 impl Machine {
     fn boot(&mut self) {
-        // A new kernel would have no rules.
+        // A new kernel would have no rules. Two systemds cannot share a control group.
         let line = r#"nsenter "--net=$2" nft flush ruleset
-            exec systemd-nspawn --quiet "--directory=$1" "--network-namespace-path=$2" --boot --register=no --keep-unit --console=passive"#;
+            for root in /sys/fs/cgroup{,/systemd,/unified}; do
+                [[ ! -e $root/cgroup.procs ]] || { mkdir "$root/${2##*/}"; echo $$ > "$root/${2##*/}/cgroup.procs"; }
+            done
+            exec systemd-nspawn --quiet "--directory=$1" "--network-namespace-path=$2" --capability=CAP_NET_ADMIN \
+                --boot --register=no --keep-unit --console=passive"#;
         let mut command = Command::new("bash");
         command.args(["-euc", line, "bash"]).arg(self.root.path());
         command.arg(format!("/run/netns/{}", self.namespace));
@@ -40,9 +44,18 @@ impl Machine {
     }
 
     fn reboot(&mut self) {
-        self.attempt("systemctl poweroff");
-        assert!(self.container.take().unwrap().succeeds());
+        assert!(self.shut_down());
         self.boot();
+    }
+
+    fn shut_down(&mut self) -> bool {
+        self.attempt("systemctl poweroff");
+        let has_succeeded = self.container.take().unwrap().succeeds();
+        let remove = r#"find /sys/fs/cgroup{,/systemd,/unified}/"$1" -depth -type d -delete"#;
+        let _ = Command::new("bash")
+            .args(["-c", remove, "bash", &self.namespace])
+            .output();
+        has_succeeded
     }
 
     fn attempt(&self, line: &str) -> Output {
@@ -86,10 +99,14 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        if std::thread::panicking() && self.container.is_some() {
+        if self.container.is_none() {
+            return;
+        }
+        if std::thread::panicking() {
             let journal = self.attempt("journalctl --no-pager --lines 40").stdout;
             eprintln!("{}", String::from_utf8_lossy(&journal));
         }
+        self.shut_down();
     }
 }
 
@@ -119,7 +136,13 @@ fn start_node(net: &Net, dns: &DnsServer) -> Cluster {
             "LATE_WAIT",
             "[[step]]\nphase = 'fence'\nwait = 'lease'\nunless = 'fence'",
         );
-    cluster.apply(&file);
+    let file = cluster.file("app.toml", &file);
+    await_that("the service is applied", || {
+        cluster
+            .ctl(&["service", "apply", "--yes", file.to_str().unwrap()])
+            .exit
+            == 0
+    });
     cluster
 }
 

@@ -70,7 +70,7 @@ class State(ABC):
         """Whether all up to this position is durable here."""
 
     @abstractmethod
-    def has_applied(self, earlier: "State") -> bool:
+    def has_applied(self, earlier: State) -> bool:
         """Whether this replica has applied all that it had received in the earlier state."""
 
     @abstractmethod
@@ -167,7 +167,7 @@ class Database(Session, ABC):
         """Makes a replica under the port fence read-only, and open to readers."""
 
     @abstractmethod
-    def hand_over(self, old: "Database", fenced: State) -> None:
+    def hand_over(self, old: Database, fenced: State) -> None:
         """Ends a catch-up at this replica, with what replication does not carry."""
 
     @abstractmethod
@@ -202,5 +202,5 @@ class Database(Session, ABC):
 Kind = TypeVar("Kind", bound=Database)
 
 
-def connect_locally(kind: type[Kind]) -> "closing[Kind]":
+def connect_locally(kind: type[Kind]) -> closing[Kind]:
     return closing(kind("the server", None, time.monotonic() + LOCAL_TIMEOUT))

@@ -40,7 +40,7 @@ def ask_each(members: list[Address], ask: Callable[[Address], Reply]) -> Iterato
         yield replies.get()
 
 
-def connect(region: str, member: Address, deadline: float) -> "closing[PostgreSQL]":
+def connect(region: str, member: Address, deadline: float) -> closing[PostgreSQL]:
     return closing(PostgreSQL(f"{region} ({member.host})", member, deadline))
 
 
@@ -66,7 +66,7 @@ class Leader:
     def runs_as(self, role: str) -> bool:
         return self.status.get("role") == role and self.status.get("state") == "running"
 
-    def database(self) -> "closing[PostgreSQL]":
+    def database(self) -> closing[PostgreSQL]:
         return connect(self.region, self.address, self.deadline)
 
     def members(self) -> list[Json]:

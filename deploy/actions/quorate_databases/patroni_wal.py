@@ -37,7 +37,7 @@ class Wal(NamedTuple):
     time: float | None
 
     @classmethod
-    def read(cls, server: Session) -> "Wal":
+    def read(cls, server: Session) -> Wal:
         row = server.rows(QUERY)[0]
         return cls(
             system=row["system"],
@@ -56,20 +56,20 @@ class Wal(NamedTuple):
         """A demoted primary can answer before it has replayed the checkpoint of its own shutdown."""
         return max(self.stored, self.checkpoint + 1)
 
-    def shares_history(self, other: "Wal") -> bool:
+    def shares_history(self, other: Wal) -> bool:
         return (self.system, self.timeline, self.history) == (other.system, other.timeline, other.history)
 
-    def has_left(self, primary: "Wal") -> bool:
+    def has_left(self, primary: Wal) -> bool:
         """An earlier timeline proves nothing: a standby is there for a moment after each local failover."""
         return self.system != primary.system or (self.timeline >= primary.timeline and not self.shares_history(primary))
 
-    def has_stored(self, other: "Wal") -> bool:
+    def has_stored(self, other: Wal) -> bool:
         return self.shares_history(other) and self.stored >= other.end
 
-    def has_replayed(self, other: "Wal") -> bool:
+    def has_replayed(self, other: Wal) -> bool:
         return self.shares_history(other) and self.replayed >= other.end
 
-    def lag_ms(self, primary: "Wal") -> int | None:
+    def lag_ms(self, primary: Wal) -> int | None:
         if self.time is None or primary.time is None:
             return None
         return max(0, math.ceil(1000 * (primary.time - self.time)))

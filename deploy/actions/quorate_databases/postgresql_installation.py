@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import base64
+import fcntl
 import json
 import os
 import pwd
 import shlex
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -69,7 +70,7 @@ class Installation(NamedTuple):
     own_files: dict[str, str]
 
     @classmethod
-    def of(cls, server: PostgreSQL) -> "Installation":
+    def of(cls, server: PostgreSQL) -> Installation:
         data = Path(server.value("SHOW data_directory")).resolve()
         if not os.access(data, os.W_OK):
             raise Failed(f"this user may not write to {data}. Run the command as root, or as the user of the server")
@@ -155,6 +156,16 @@ class Unfinished:
         home = os.environ.get("XDG_STATE_HOME") or f"{pwd.getpwuid(os.getuid()).pw_dir}/.local/state"
         self._file = Path(home, "quorate", f"rejoin-{os.environ.get('PGPORT', '5432')}.json")
 
+    def await_turn(self, before_waiting: Callable[[], None]) -> None:
+        """The turn lasts as long as this process."""
+        self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        lock = os.open(self._file.with_suffix(".lock"), os.O_RDONLY | os.O_CREAT, 0o600)
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            before_waiting()
+            fcntl.flock(lock, fcntl.LOCK_EX)
+
     def read(self) -> Installation | None:
         with as_caller():
             if not self._file.exists():
@@ -167,7 +178,6 @@ class Unfinished:
 
     def write(self, installation: Installation) -> None:
         with as_caller():
-            self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             write_durably(self._file, json.dumps(installation._asdict()).encode())
 
     def remove(self) -> None:

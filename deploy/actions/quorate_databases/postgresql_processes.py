@@ -21,7 +21,7 @@ class Postmaster(NamedTuple):
     data: Path
 
     @classmethod
-    def find(cls) -> "Postmaster | None":
+    def find(cls) -> Postmaster | None:
         """By the lock file beside its socket."""
         host = os.environ.get("PGHOST", "")
         ports = (os.environ.get("PGPORT") or os.environ.get("QUORATE_PORTS") or "5432").split(",")

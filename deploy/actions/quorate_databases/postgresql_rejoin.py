@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import base64
-import fcntl
 import os
 import re
 import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 
 from . import postgresql_sql as sql
@@ -29,12 +27,20 @@ from .postgresql_installation import (
 )
 from .postgresql_parting import Parting, examine, timeline_of
 from .postgresql_processes import Postmaster
-from .postgresql_state import BEFORE_STOP, PAST_THE_FENCE, parse_altered, primary_options, settings_before_stop
+from .postgresql_state import (
+    BEFORE_STOP,
+    PAST_THE_FENCE,
+    parse_altered,
+    primary_options,
+    settings_before_stop,
+)
 from .rejoin import NOWHERE, Request, check_direction, find_primary, mark_of_replica
 from .session import LOCAL_TIMEOUT, wait_until
 
 # A checkpoint, or the reading of much WAL, takes its time.
 LONG_TIMEOUT = 600
+# A server that was started a moment ago must come up, and be stopped by its agent.
+START_PATIENCE = 5
 # What a replica takes over from this command's environment.
 OPTIONS = {"password": "PGPASSWORD", "passfile": "PGPASSFILE", "sslmode": "PGSSLMODE", "sslrootcert": "PGSSLROOTCERT"}
 OPTIONS |= {"sslcert": "PGSSLCERT", "sslkey": "PGSSLKEY", "channel_binding": "PGCHANNELBINDING"}
@@ -43,8 +49,10 @@ IDENTITY = "SELECT concat(extract(epoch FROM pg_postmaster_start_time()), curren
 
 def rejoin(request: Request) -> Done:
     unfinished = Unfinished()
+    unfinished.await_turn(lambda: say("waiting for another rejoin"))
     become_owner()
     address = find_primary(PostgreSQL, request.servers)
+    wait_until(is_ready, time.monotonic() + START_PATIENCE)
     try:
         with connect_locally(PostgreSQL) as server:
             server.await_connection()
@@ -54,20 +62,26 @@ def rejoin(request: Request) -> Done:
         installation = unfinished.read()
         if not installation or Postmaster.find():
             raise Failed(f"{error}. Start the server first: its watchdog keeps clients out") from error
-        with exclusively(installation):
-            finish(request, address, installation, unfinished)
+        finish(request, address, installation, unfinished)
     else:
         unfinished.remove()
         if follows(address):
             return Done(f"the server is a replica of {address} already")
         with connect_locally(PostgreSQL) as server:
             installation = Installation.of(server)
-        with exclusively(installation):
-            begin(request, address, installation, unfinished)
+        begin(request, address, installation, unfinished)
 
     if not wait_until(lambda: follows(address), time.monotonic() + 2 * LOCAL_TIMEOUT):
         raise Failed(f"the server receives nothing from {address} yet. Its log says why")
     return Done(f"the server is a replica of {address}")
+
+
+def is_ready() -> bool:
+    try:
+        with connect_locally(PostgreSQL) as server:
+            return server.state(Detail.REPLICATION).is_read_only()
+    except (Failed, NotYet):
+        return False
 
 
 def begin(request: Request, address: Address, installation: Installation, unfinished: Unfinished) -> None:
@@ -121,21 +135,8 @@ def say(progress: str) -> None:
     print(progress, file=sys.stderr, flush=True)
 
 
-def connect(address: Address) -> "closing[PostgreSQL]":
+def connect(address: Address) -> closing[PostgreSQL]:
     return closing(PostgreSQL(str(address), address, time.monotonic() + LOCAL_TIMEOUT))
-
-
-@contextmanager
-def exclusively(installation: Installation) -> Iterator[None]:
-    directory = os.open(installation.data, os.O_RDONLY)
-    try:
-        try:
-            fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise Failed("another rejoin is under way") from None
-        yield
-    finally:
-        os.close(directory)
 
 
 def follows(address: Address) -> bool:

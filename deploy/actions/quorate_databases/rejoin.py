@@ -23,7 +23,7 @@ class Request(NamedTuple):
     keep: str | None
 
     @classmethod
-    def parse(cls, arguments: list[str], default_port: int) -> "Request | None":
+    def parse(cls, arguments: list[str], default_port: int) -> Request | None:
         """`None` for another command, or wrong usage."""
         if arguments[:1] != ["rejoin"]:
             return None

@@ -27,7 +27,7 @@ REPLAY_PATIENCE_SECONDS = 3
 RESTART_SECONDS = 0.3
 
 
-def connect(kind: type[Database], server: Server, deadline: float) -> "closing[Database]":
+def connect(kind: type[Database], server: Server, deadline: float) -> closing[Database]:
     return closing(kind(server.region, server.addresses[0], deadline))
 
 

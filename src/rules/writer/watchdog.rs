@@ -138,7 +138,7 @@ impl Watchdog {
     pub fn hear(&mut self, asked: Duration, mut briefing: Briefing) {
         use WatchdogRole::{Fenced, Paused, Standby, Successor, Waiting, Writer};
 
-        if self.goes_on_through_restore(asked, &briefing) {
+        if self.goes_on_through_restore(asked, &mut briefing) {
             self.has_heard = true;
             return;
         }
@@ -178,23 +178,24 @@ impl Watchdog {
         self.has_heard = true;
     }
 
-    /// A restored cluster knows less than the watchdogs. Until it has a writer, they go on as if the nodes were still away.
+    /// A restored cluster knows less than the watchdogs. Until it has a writer, promises go on as if the nodes were still away.
     ///
     /// So the primary writes for as long as all others vouch for it. A pause is nobody's confirmation, and ends with one more lease.
-    fn goes_on_through_restore(&mut self, asked: Duration, heard: &Briefing) -> bool {
-        use WatchdogRole::{Paused, Standby, Waiting, Writer};
+    /// Returns whether this watchdog keeps its own briefing for that.
+    fn goes_on_through_restore(&mut self, asked: Duration, heard: &mut Briefing) -> bool {
+        use WatchdogRole::{Paused, Waiting, Writer};
 
-        let Some(own) = &mut self.briefing else {
+        let is_of_lost_cluster = |own: &&mut Briefing| {
+            own.floor.incarnation() < heard.epoch.incarnation()
+                && heard.is_provisional
+                && !heard.role.has_lease()
+                && !Sabotage::RestoreStopsWrites.active()
+        };
+        let Some(own) = self.briefing.as_mut().filter(is_of_lost_cluster) else {
             return false;
         };
-        let goes_on = heard.is_provisional
-            && own.epoch.incarnation() < heard.epoch.incarnation()
-            && matches!(
-                (own.role, heard.role),
-                (Writer | Paused | Standby, Waiting) | (Standby, Standby)
-            )
-            && !Sabotage::RestoreStopsWrites.active();
-        if !goes_on {
+        heard.floor = own.floor;
+        if !own.role.has_lease() || heard.role != Waiting {
             return false;
         }
         if own.role == Paused {

@@ -3,6 +3,7 @@
 mod family;
 mod faults;
 mod server;
+mod surroundings;
 mod watchdogs;
 mod writes;
 
@@ -13,18 +14,17 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
-use tokio::time::timeout;
 
 pub use self::family::Family;
 pub use self::server::{Kind, Server};
+use self::surroundings::{start_application, start_pager};
 pub use self::writes::{Write, now};
 use crate::common::cluster::{
     Cluster, EAST, Person, Place, RECORD, WEST, ZONE, make_person, rfc2136,
 };
 use crate::common::dns_server::{DnsServer, available};
+use crate::common::fake_channels::{FakeChannels, PAGER};
 use crate::common::netns::Net;
 
 const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/databases");
@@ -126,34 +126,6 @@ impl Settings {
     };
 }
 
-/// It accepts connections for as long as the runtime lives. It answers a request with the state of its database's port.
-fn start_application(runtime: &Runtime, net: &Net, database: SocketAddr) -> SocketAddr {
-    let listener = runtime
-        .block_on(TcpListener::bind((net.gateway(), 0)))
-        .unwrap();
-    let address = listener.local_addr().unwrap();
-    let answer = move |mut stream: TcpStream| async move {
-        if stream.read(&mut [0; 4_096]).await? > 0 {
-            let reached = timeout(Duration::from_millis(400), TcpStream::connect(database)).await;
-            let status = if matches!(reached, Ok(Ok(_))) {
-                200
-            } else {
-                503
-            };
-            let head =
-                format!("HTTP/1.1 {status} \r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
-            stream.write_all(head.as_bytes()).await?;
-        }
-        std::io::Result::Ok(())
-    };
-    runtime.spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(answer(stream));
-        }
-    });
-    address
-}
-
 /// Its parts end in this order.
 pub struct Deployment {
     pub clients: Vec<Family>,
@@ -164,6 +136,7 @@ pub struct Deployment {
     pub cluster: Cluster,
     servers: [Server; 2],
     applications: [SocketAddr; 2],
+    pager: FakeChannels,
     _runtime: Runtime,
     dns: DnsServer,
     pub net: Net,
@@ -202,13 +175,13 @@ impl Deployment {
                 servers[1].address
             );
         }
-        for (name, topics) in [("alarms", "topics = ['no-writes']"), ("notices", "")] {
-            let _ = writeln!(
-                tables,
-                "[notify.{name}]\ntype = 'exec'\n{topics}\nprogram = '/usr/bin/tee'\narguments = ['--append', '{}/{name}']",
-                traps.path().display()
-            );
-        }
+        let _ = writeln!(
+            tables,
+            "[notify.alarm]\ntype = 'exec'\ntopics = ['no-writes']\nprogram = '/usr/bin/tee'\narguments = ['--append', '{}/alarms']",
+            traps.path().display()
+        );
+        let pager = start_pager(&runtime, &net, FIRST_NODE_SITE..FIRST_NODE_SITE + nodes);
+        tables += &pager.settings("pager", "pagerduty", PAGER);
         let place = |node: u8| Place {
             ip: net.site(FIRST_NODE_SITE + node),
             netns: Some(net.space(FIRST_NODE_SITE + node)),
@@ -227,6 +200,7 @@ impl Deployment {
             certificates: Side::BOTH
                 .map(|side| make_person(&cluster.pki(), side.name(), "watchdog")),
             applications,
+            pager,
             _runtime: runtime,
             cluster,
             servers,
@@ -297,14 +271,11 @@ impl Deployment {
         fs::read_to_string(self.traps.path().join("alarms")).unwrap_or_default()
     }
 
-    /// The notices that would have woken somebody.
-    pub fn pages(&self) -> Vec<Value> {
-        let text = fs::read_to_string(self.traps.path().join("notices")).unwrap_or_default();
-        let messages = serde_json::Deserializer::from_str(&text).into_iter::<Value>();
-        let notices = messages.flatten().map(|message| message["notice"].clone());
-        notices
-            .filter(|notice| notice["is_planned"] == false && notice["is_over"] == false)
-            .collect()
+    /// The texts with which the pager has rung.
+    pub fn pages(&self) -> Vec<String> {
+        let mut texts = self.pager.texts(PAGER);
+        texts.retain(|text| text.starts_with("trigger"));
+        texts
     }
 
     /// The text and the cause of a finding of this kind.
