@@ -49,6 +49,39 @@ def a_server_that_waits_for_its_clients_to_leave_keeps_no_session(west, _east):
     west.gain_lease(1)
 
 
+def a_smart_shutdown_does_not_wait_for_the_agent(west, east):
+    if not IS_POSTGRESQL:
+        return
+    for server, order in (east, "stop 1"), (west, "write 1"):
+        server.obeys("look 1", "replica" if server is east else "primary")
+        server.process.send_signal(signal.SIGTERM)
+        until("the server has ended", lambda server=server, order=order: server.order(order) and server.process.poll() is not None)
+        server.start()
+    west.gain_lease(1)
+
+
+def a_busy_session_does_not_outlive_a_killed_postmaster(west, _east):
+    if not IS_POSTGRESQL:
+        return
+    # It never waits, and so never notices the death.
+    batch = west.spawn("app", "DO $$ BEGIN LOOP UPDATE numbers SET number = number; COMMIT; END LOOP; END $$")
+    until("the batch runs", lambda: west.read("SELECT pid FROM pg_stat_activity WHERE query LIKE 'DO%LOOP UPDATE numbers%'"))
+    west.process.kill()
+    west.process.wait()
+    assert "postmaster is dead" in west.order("write 1") and batch.poll() is None
+    assert west.order("stop 1").startswith("failed") and batch.wait(PATIENCE) != 0
+
+    def starts():
+        try:
+            west.start()
+        except AssertionError:
+            return False
+        return True
+
+    until("all its processes have ended, and it starts", starts)
+    west.gain_lease(1)
+
+
 def the_agent_keeps_its_session_after_a_failed_test(west, _east):
     writer = west.begin("COMMIT")
     read_only = "default_transaction_read_only" if IS_POSTGRESQL else "tx_read_only"
@@ -85,6 +118,8 @@ play(
     start_pair,
     a_suspended_postmaster_keeps_no_session,
     a_server_that_waits_for_its_clients_to_leave_keeps_no_session,
+    a_smart_shutdown_does_not_wait_for_the_agent,
+    a_busy_session_does_not_outlive_a_killed_postmaster,
     the_agent_keeps_its_session_after_a_failed_test,
     a_stuck_session_of_the_agent_is_replaced,
 )

@@ -123,7 +123,7 @@ fn old_promises_end_before_the_fence_and_the_fenced_region_rings_no_pager() {
     await_that("the fence takes the region down", || {
         deployment
             .finding("not-protected")
-            .is_some_and(|it| it.contains("west is down"))
+            .is_some_and(|it| it.contains("west is fenced"))
     });
     deployment.rejoin(Side::West);
     deployment.await_protection();

@@ -98,6 +98,8 @@ def after_an_outage_lost_writes_are_shown_and_kept(west, east):
     cut_off(west, east)
     for _ in range(3):
         west.do("app", insert())
+    if IS_POSTGRESQL:
+        west.do("admin", "CREATE TABLE other ()")
     rows = west.numbers()
     fail_over(west, east, 4)
     west.crash()
@@ -110,7 +112,7 @@ def after_an_outage_lost_writes_are_shown_and_kept(west, east):
         west.rejoin(east, "--discard")
         assert is_replica_of(east, west)
         return
-    assert "3 transactions" in said and re.search(r"3 changes in public\.numbers of the database postgres", said)
+    assert "4 transactions" in said and "definitions" in said and re.search(r"3 changes in public\.numbers of the database postgres", said), said
     assert "no copy can be kept" in refusal(west, east.address, "--discard", "--keep", f"{west.home}/data")
     assert answer(west, east, "n")[1] == 1 and west.numbers() == rows and not copies(west)
 

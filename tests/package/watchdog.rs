@@ -43,9 +43,26 @@ impl Machine {
         });
     }
 
+    /// The fence must come between the firewall and the database.
     fn reboot(&mut self) {
         assert!(self.shut_down());
         self.boot();
+        let units = "quorate-fence nftables postgresql@15-main quorate-watchdog";
+        await_that("all units are active", || {
+            let states = self.attempt(&format!("systemctl is-active {units}")).stdout;
+            states == "active\n".repeat(4).as_bytes()
+        });
+        assert!(!self.run("journalctl --boot").contains("ordering cycle"));
+        let moment = |property: &str, unit: &str| -> u64 {
+            let shown = self.run(&format!(
+                "systemctl show --value --property={property}TimestampMonotonic {unit}"
+            ));
+            shown.trim().parse().unwrap()
+        };
+        assert!(moment("ActiveEnter", "nftables") <= moment("InactiveExit", "quorate-fence"));
+        assert!(
+            moment("ActiveEnter", "quorate-fence") <= moment("InactiveExit", "postgresql@15-main")
+        );
     }
 
     fn shut_down(&mut self) -> bool {
@@ -185,7 +202,7 @@ fn play() -> Option<()> {
     let dns = DnsServer::bind_on(net.gateway(), ZONE, &["app"])?;
     let mut cluster = start_node(&net, &dns);
     let mut west = set_up(Side::West, &net, &cluster)?;
-    let east = set_up(Side::East, &net, &cluster)?;
+    let mut east = set_up(Side::East, &net, &cluster)?;
     let await_protection = |cluster: &Cluster| {
         await_that("the service is protected", || {
             cluster
@@ -199,20 +216,7 @@ fn play() -> Option<()> {
     // No lease can open the port after this boot.
     cluster.node(1).kill();
     west.reboot();
-    let units = "quorate-fence nftables postgresql@15-main quorate-watchdog";
-    await_that("all units are active", || {
-        let states = west.attempt(&format!("systemctl is-active {units}")).stdout;
-        states == "active\n".repeat(4).as_bytes()
-    });
-    assert!(!west.run("journalctl --boot").contains("ordering cycle"));
-    let moment = |property: &str, unit: &str| -> u64 {
-        let shown = west.run(&format!(
-            "systemctl show --value --property={property}TimestampMonotonic {unit}"
-        ));
-        shown.trim().parse().unwrap()
-    };
-    assert!(moment("ActiveEnter", "nftables") <= moment("InactiveExit", "quorate-fence"));
-    assert!(moment("ActiveEnter", "quorate-fence") <= moment("InactiveExit", "postgresql@15-main"));
+    east.reboot();
     assert!(!west.answers("SELECT 1"));
     cluster.node(1).start();
     west.await_write();
@@ -224,7 +228,12 @@ fn play() -> Option<()> {
     await_that("the switch is accepted", || cluster.ctl(&switch).exit == 0);
     east.await_write();
     await_protection(&cluster);
-    west.run("systemctl restart quorate-watchdog; systemctl is-active postgresql@15-main");
+    west.run("systemctl restart quorate-watchdog");
+    await_that("the server runs in its own unit", || {
+        west.attempt("systemctl is-active postgresql@15-main")
+            .status
+            .success()
+    });
 
     west.reboot();
     await_that("the replica serves readers", || {

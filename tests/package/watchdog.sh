@@ -20,8 +20,8 @@ else
     systemctl start postgresql@15-main
 fi
 
-# Red Hat's unit has the default dependencies, and so comes after sysinit.target. Its rules do not include the fence.
-sed -E '/^(DefaultDependencies|Conflicts)=/d; s/ shutdown.target//; s/sysinit.target/multi-user.target/' \
+# Red Hat's unit has the default dependencies, and so comes after sysinit.target. Neither unit's rules include the fence.
+[[ $region != west ]] || sed -E '/^(DefaultDependencies|Conflicts)=/d; s/ shutdown.target//; s/sysinit.target/multi-user.target/' \
     /lib/systemd/system/nftables.service > /etc/systemd/system/nftables.service
 systemctl enable nftables
 

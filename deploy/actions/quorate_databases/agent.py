@@ -12,6 +12,7 @@ from .outcome import CannotRun, Failed, NotYet
 
 # The watchdog wants an answer within three seconds.
 ORDER_TIMEOUT = 2.8
+SHUTTING_DOWN = "it is shutting down"
 
 
 class Answer(Enum):
@@ -67,8 +68,15 @@ def serve(agent: Agent) -> None:
     try:
         for line in sys.stdin:
             print(orders.answer(line), flush=True)
+            # A server may wait until all sessions have left.
+            if agent.why_no_sessions() == SHUTTING_DOWN:
+                agent.disconnect()
     finally:
         agent.disconnect()
+
+
+def no_sessions(why: str) -> str:
+    return f"the server admits no new session: {why}"
 
 
 class Orders:
@@ -93,7 +101,8 @@ class Orders:
             if verb == "stop" and not self._is_stopped:
                 agent.end_sessions()
             agent.recover()
-            return " ".join(["failed", *str(error).split()])
+            why = agent.why_no_sessions()
+            return " ".join(["failed", *(no_sessions(why) if why else str(error)).split()])
 
         if str(port) not in self._fenced_ports:
             return f"failed the server listens on port {port}, which the watchdog does not fence. Add --port {port}"
@@ -103,7 +112,7 @@ class Orders:
         self._is_stopped = False
         answer = self._agent.write(epoch)
         if why := self._agent.why_no_sessions():
-            raise Failed(f"the server admits no new session: {why}")
+            raise Failed(no_sessions(why))
         return answer
 
     def _stop(self, epoch: int) -> Answer:

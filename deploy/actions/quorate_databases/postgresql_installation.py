@@ -133,8 +133,10 @@ def unit_of(process: Path) -> str:
     for group in (process / "cgroup").read_text().splitlines():
         name = group.rpartition("/")[2]
         if name.endswith(".service") and os.path.isdir("/run/systemd/system"):
-            main = subprocess.run(["systemctl", "show", "--property=MainPID", "--value", name], capture_output=True, text=True, check=False)
-            unit = name if main.stdout.strip() == process.name else unit
+            # Without D-Bus, only root gets an answer.
+            with as_caller():
+                main = subprocess.run(["systemctl", "show", "--property=MainPID", "--value", name], capture_output=True, text=True, check=False)
+            unit = name if main.returncode != 0 or main.stdout.strip() == process.name else unit
     if unit and os.getresuid()[2] != 0:
         raise Failed(f"systemd runs the server as {unit}. Run the command as root")
     if not unit and "INVOCATION_ID" in os.environ and not os.isatty(0):

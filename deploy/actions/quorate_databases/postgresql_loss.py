@@ -23,6 +23,8 @@ COMMITS = ("COMMIT", "PREPARE", "COMMIT_PREPARED")
 # The files of pg_am, which test commits lock, and of the statistics that ANALYZE writes.
 TEST_FILE = 2601
 STATISTICS_FILES = (2619, 2840, 3429, 3430)
+# The catalogs have lower numbers.
+FIRST_USER_FILE = 10000
 TABLES_SHOWN = 10
 
 
@@ -74,17 +76,20 @@ class Loss:
     def describe(self, server: PostgreSQL) -> str:
         count = f"{len(self.times)} transactions" if len(self.times) > 1 else "1 transaction"
         lines = [f"{count}, from {min(self.times)} to {max(self.times)} UTC"]
-        shown = self.changes.most_common(TABLES_SHOWN)
+        tables = [(table, changes) for table, changes in self.changes.most_common() if table.file >= FIRST_USER_FILE]
+        shown = tables[:TABLES_SHOWN]
         lines += [f"  {changes:>8} changes in {name_of(table, server)}" for table, changes in shown]
-        if len(self.changes) > len(shown):
-            lines.append(f"  and changes in {len(self.changes) - len(shown)} more tables")
+        if len(tables) > len(shown):
+            lines.append(f"  and changes in {len(tables) - len(shown)} more tables")
+        if len(self.changes) > len(tables):
+            lines.append("  and changes of definitions or roles, such as CREATE, ALTER or DROP, or of large objects")
         return "\n".join(lines)
 
 
 def name_of(table: Table, server: PostgreSQL) -> str:
     database = server.value(f"SELECT datname FROM pg_database WHERE oid = {table.database} AND datallowconn")
     if not database:
-        return "roles, databases or messages"
+        return "a database that cannot be read"
     with closing(connect_to_database(database)) as client:
         client.send([f"SELECT coalesce(pg_filenode_relation({table.tablespace}, {table.file})::text, 'a dropped table') AS name"])
         name = client.receive(time.monotonic() + LOCAL_TIMEOUT)[0][0]["name"]

@@ -5,18 +5,21 @@ from __future__ import annotations
 import os
 import re
 import signal
-from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from .agent import SHUTTING_DOWN
+
 SOCKET_DIRECTORIES = ("/run/postgresql", "/tmp")
 # In the title of a process. A replica's connection writes nothing, and neither do the nodes.
-WRITER_TITLE = re.compile(r" \[local\]|\([0-9]+\)|logical replication .*worker|pg_cron (?!launcher)")
-HARMLESS_TITLE = re.compile(r"(^postgres|[^ ]): (walsender|quorate postgres) ")
+WRITER_TITLE = re.compile(r"postgres: .*( \[local\]|\([0-9]+\)|logical replication .*worker|pg_cron (?!launcher))")
+HARMLESS_TITLE = re.compile(r": (walsender|quorate postgres) ")
 
 
 class Postmaster(NamedTuple):
+    """It may be dead. A session that is busy outlives it, and goes on committing."""
+
     pid: int
     data: Path
 
@@ -29,35 +32,38 @@ class Postmaster(NamedTuple):
             for port in ports:
                 with suppress(OSError, ValueError):
                     pid, data, *_ = Path(directory, f".s.PGSQL.{port.strip()}.lock").read_text().splitlines()
-                    # After a crash, the file names a process that may be anybody's.
-                    if os.path.samefile(f"/proc/{pid}/cwd", data):
-                        return cls(int(pid), Path(data))
+                    return cls(int(pid), Path(data))
         return None
+
+    def runs(self) -> bool:
+        return self._is_of_server(self.pid)
 
     def why_no_sessions(self) -> str | None:
         """Why it would begin no session, although those that exist may work."""
+        if not self.runs():
+            return "its postmaster is dead"
         with suppress(OSError):
             if status_of(self.pid)[0] in "Tt":
                 return "its postmaster is suspended"
             if "stopping" in (self.data / "postmaster.pid").read_text().split():
-                return "it is shutting down"
+                return SHUTTING_DOWN
         return None
 
     def end_sessions(self, spared: int) -> None:
         """Of a primary. No commit is acknowledged after the signal has arrived."""
-        if (self.data / "standby.signal").exists():
+        if os.path.exists(self.data / "standby.signal"):
             return
-        for pid in self._children():
+        for pid in filter(self._is_of_server, map(int, filter(str.isdecimal, os.listdir("/proc")))):
             with suppress(OSError):
                 title = Path(f"/proc/{pid}/cmdline").read_bytes().decode(errors="replace")
-                if pid != spared and WRITER_TITLE.search(title) and not HARMLESS_TITLE.search(title):
+                if pid != spared and WRITER_TITLE.match(title) and not HARMLESS_TITLE.search(title):
                     os.kill(pid, signal.SIGTERM)
 
-    def _children(self) -> Iterator[int]:
-        for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
-            with suppress(OSError):
-                if status_of(pid)[1] == self.pid:
-                    yield pid
+    def _is_of_server(self, pid: int) -> bool:
+        try:
+            return os.path.samefile(f"/proc/{pid}/cwd", self.data)
+        except OSError:
+            return False
 
 
 def status_of(pid: int) -> tuple[str, int]:

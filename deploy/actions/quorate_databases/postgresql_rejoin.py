@@ -52,6 +52,9 @@ def rejoin(request: Request) -> Done:
     unfinished.await_turn(lambda: say("waiting for another rejoin"))
     become_owner()
     address = find_primary(PostgreSQL, request.servers)
+    postmaster = Postmaster.find()
+    if postmaster and (why := postmaster.why_no_sessions()):
+        raise Failed(f"the server of this machine admits no session: {why}. End all its processes, and start it again")
     wait_until(is_ready, time.monotonic() + START_PATIENCE)
     try:
         with connect_locally(PostgreSQL) as server:
@@ -60,7 +63,7 @@ def rejoin(request: Request) -> Done:
         raise
     except Unreachable as error:
         installation = unfinished.read()
-        if not installation or Postmaster.find():
+        if not installation or postmaster:
             raise Failed(f"{error}. Start the server first: its watchdog keeps clients out") from error
         finish(request, address, installation, unfinished)
     else:
@@ -112,11 +115,15 @@ def begin(request: Request, address: Address, installation: Installation, unfini
         raise
 
     unfinished.write(installation)
-    if needs_copy:
-        copy(address, installation)
-    else:
-        say(f"rewinding it to {address}")
-        rewind(address, installation, "--write-recovery-conf")
+    try:
+        if needs_copy:
+            copy(address, installation)
+        else:
+            say(f"rewinding it to {address}")
+            rewind(address, installation, "--write-recovery-conf")
+    except BaseException:
+        say("The server is stopped, and its data directory is incomplete. Do not start it: run this command again")
+        raise
     start_as_replica(installation, unfinished)
 
 
@@ -161,7 +168,7 @@ def ask(request: Request, address: Address, parting: Parting, kept: Path | None)
         return
     if not sys.stdin.isatty():
         harm = f"the server has writes that {address} lacks" if parting.loss else "the server needs a new copy"
-        raise Failed(f"{harm}. Nothing was changed. To go on, run `{sys.argv[0]} rejoin {address} --discard`")
+        raise Failed(f"{harm}. Nothing was changed. To go on, run `{sys.argv[0]} rejoin {address}` at a terminal, or add --discard")
     print("Go on? [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
         raise Failed("nothing was changed")

@@ -43,6 +43,8 @@ struct Totals {
     #[serde(skip)]
     is_drained: bool,
     #[serde(skip)]
+    fenced: usize,
+    #[serde(skip)]
     harms_users: bool,
 }
 
@@ -122,6 +124,7 @@ fn totals(rows: &[Row]) -> Vec<(&RegionName, Totals)> {
         totals.harms_users |= cell.role == Role::Active && cell.health == Health::Down;
         totals.active += usize::from(cell.role == Role::Active);
         totals.down += usize::from(cell.health == Health::Down);
+        totals.fenced += usize::from(cell.health == Health::Down && cell.is_fenced);
     }
     let mut regions: Vec<_> = regions.into_iter().collect();
     regions.sort_by_key(|(_, totals)| Reverse((totals.harms_users, totals.down, totals.services)));
@@ -157,15 +160,19 @@ fn describe_regions(regions: &[(&RegionName, Totals)], worst: &[Row]) -> Option<
     let partly_down = || {
         let (name, Totals { down, services, .. }) = regions
             .iter()
-            .find(|(_, it)| it.down > 0 && !it.is_drained)?;
+            .find(|(_, it)| it.down > it.fenced && !it.is_drained)?;
         Some(format!(
             "{name} is down for {down} of {services} services{} ",
             mark(&[name])
         ))
     };
-    name_all(|it| it.down == it.services && !it.is_drained, "down")
-        .or_else(partly_down)
-        .or_else(|| name_all(|it| it.is_drained, "drained"))
+    name_all(
+        |it| it.down == it.services && it.fenced == 0 && !it.is_drained,
+        "down",
+    )
+    .or_else(partly_down)
+    .or_else(|| name_all(|it| it.fenced > 0, "fenced"))
+    .or_else(|| name_all(|it| it.is_drained, "drained"))
 }
 
 /// `shop is switching, 39 services have failed over`. Services that are fine are named only if all are.

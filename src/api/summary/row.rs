@@ -46,6 +46,9 @@ pub(crate) struct Cell {
     percent: Option<u8>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_drained: bool,
+    /// If it is down, a fence explains that.
+    #[serde(skip)]
+    pub is_fenced: bool,
     /// Its addresses that the records leave out.
     #[serde(skip_serializing_if = "Option::is_none")]
     dropped: Option<String>,
@@ -183,6 +186,7 @@ impl Cell {
             },
             percent: divided.map(|placement| placement.percent_of(name)),
             is_drained: service.is_drained(name),
+            is_fenced: state.is_only_fenced(service, name),
             dropped: dropped.map(|addresses| abridge(addresses.iter())),
             own,
         }

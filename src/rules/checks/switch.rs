@@ -219,6 +219,7 @@ impl Checks<'_> {
         };
         let (detail, clears_at) = match service.own_fence(checks, self.now)? {
             OwnFence::SinceRestore => (Sentence::NoLeaseSinceRestore(primary.clone()), None),
+            OwnFence::LeaseComes(left) => (Sentence::LeaseComes(primary.clone(), left), None),
             OwnFence::Until(end) => (Sentence::OwnFence(primary.clone()), Some(end)),
         };
         Some(RuleResult {

@@ -298,6 +298,8 @@ pub enum Sentence {
         "{0} may fail only because its database has had no lease, so its probes do not count yet"
     )]
     OwnFence(RegionName),
+    #[error("{region} may fail only because its database has no lease: it gets one in {}", human_duration(*.1), region = .0)]
+    LeaseComes(RegionName, Duration),
     #[error(
         "{0} may fail only because no watchdog there has heard of the restore: give each the address of a node"
     )]
@@ -308,6 +310,16 @@ pub enum Sentence {
     #[error("{0}")]
     #[serde(untagged)]
     Text(String),
+}
+
+impl Sentence {
+    /// Whether it says that Quorate itself may have caused the failures of the primary.
+    pub fn is_about_own_fence(&self) -> bool {
+        matches!(
+            self,
+            Self::OwnFence(_) | Self::LeaseComes(..) | Self::NoLeaseSinceRestore(_)
+        )
+    }
 }
 
 impl Sentence {

@@ -495,8 +495,12 @@ impl ClusterState {
             .as_ref()
             .map_or(active, |intent| &intent.to);
         let time_left = |at: LogTime| human_duration(at.since(self.log_time()));
+        let mut details = explanation.rules.iter().map(|rule| &rule.result.detail);
+        let is_own_fence = details.any(Sentence::is_about_own_fence);
         let outcome = if let Some(open) = service.open() {
             self.describe_open_switch(service, open)
+        } else if is_own_fence {
+            format!("No switch yet: one to {to} comes only if {active} stays down with its lease")
         } else if explanation.due && service.config().observe_only {
             format!("Quorate would switch to {to}")
         } else if explanation.due {
@@ -558,6 +562,10 @@ impl ClusterState {
             conclusion.push_str(&format!(" Blocked by {}.", blocking.join("; ")));
             if tally.verdict() == Verdict::Down && !service.config().observe_only {
                 conclusion.push_str(&match self.switch_command(service, to) {
+                    Some(command) if is_own_fence => format!(
+                        " Only if you know that {active} is really down: {}.",
+                        command.with_risk()
+                    ),
                     Some(command)
                         if service.verdict(to) == Verdict::Up || service.is_partly_up(to) =>
                     {

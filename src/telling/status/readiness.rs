@@ -79,6 +79,8 @@ pub enum Defect {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hindrance {
     Down,
+    /// A switch has closed its database's port, so its probes fail.
+    Fenced,
     /// It would take over only if the active region died as a whole.
     PartlyUp,
     NotSteady,
@@ -307,7 +309,9 @@ impl ClusterState {
         rules: Vec<RuleResult>,
     ) -> Option<Hindrance> {
         if service.verdict(region) == Verdict::Down {
-            return Some(if service.is_partly_up(region) {
+            return Some(if self.is_only_fenced(service, region) {
+                Hindrance::Fenced
+            } else if service.is_partly_up(region) {
                 Hindrance::PartlyUp
             } else {
                 Hindrance::Down
@@ -555,6 +559,7 @@ impl fmt::Display for Described<'_> {
             ),
             Defect::Standby { region, why } => match why {
                 Hindrance::Down => write!(f, "{region} is down, so it cannot take over"),
+                Hindrance::Fenced => write!(f, "{region} is fenced, so it cannot take over"),
                 Hindrance::PartlyUp => write!(
                     f,
                     "{region} has a dead address, so it takes over only from a region that is wholly down"

@@ -147,26 +147,34 @@ fn judge_restore(case: &Case<'_>, court: &mut Court) {
     for region in case.file.servers.regions() {
         let writer = case.writer(region);
         let lease = writer.lease.filter(|lease| lease.at < restored);
-        if lease.is_none() || writer.wrote_at + LOOK_INTERVAL < restored {
+        // Nobody has looked between the restore and the new cluster's first answer.
+        let is_first_look = case.service.born_at >= case.ago(LOOK_INTERVAL);
+        let since = if is_first_look { restored } else { case.now };
+        if lease.is_none() || writer.wrote_at + LOOK_INTERVAL < since {
             continue;
         }
-        let goes_on = promised_epoch(case, region, lease, false).and_then(|epoch| {
-            let mut runs = case.world.actions.runs.iter();
-            unless(
-                runs.any(|run| run.app == case.app && run.epoch > epoch),
-                "a switch has begun",
-            )?;
-            let mut commands = case.seen.commands_since(0);
-            unless(
-                commands.any(|command| *command == Command::Remove(case.app)),
-                "the service was removed",
-            )?;
-            Ok(writer.wrote_at > writer.failed_at)
-        });
+        let goes_on =
+            is_vouched_for(case, region, restored).map(|()| writer.wrote_at > writer.failed_at);
         court.judge("25/restore", goes_on, || {
             format!("every watchdog vouches for {region}, and the restore has stopped its writes")
         });
     }
+}
+
+/// Whether all watchdogs still confirm the region's lease from before a restore.
+fn is_vouched_for(case: &Case<'_>, region: Region, restored: u64) -> Result<(), Excuse> {
+    let lease = case.writer(region).lease.filter(|it| it.at < restored);
+    let epoch = promised_epoch(case, region, lease, false)?;
+    let mut runs = case.world.actions.runs.iter();
+    unless(
+        runs.any(|run| run.app == case.app && run.epoch > epoch),
+        "a switch has begun",
+    )?;
+    let mut commands = case.seen.commands_since(0);
+    unless(
+        commands.any(|command| *command == Command::Remove(case.app)),
+        "the service was removed",
+    )
 }
 
 /// No region is left for a port that only Quorate's own troubles have closed.
@@ -280,10 +288,15 @@ fn time_to_resume(case: &Case<'_>, primary: Region) -> Result<u64, Excuse> {
         !case.databases().admits(&name_of(primary), case.poll.epoch),
         "the server is no healthy primary",
     )?;
-    unless(
-        case.world.restored_at.is_some() && case.poll.is_frozen,
-        "the restore may not be confirmed",
-    )?;
+    if let Some(restored) = case.world.restored_at.filter(|_| case.poll.is_frozen) {
+        is_vouched_for(case, primary, restored)?;
+        let hangs =
+            |fault: &Fault| matches!(fault, Fault::WatchdogDisk(app, _) if *app == case.app);
+        unless(
+            case.had_fault(case.now, hangs),
+            "a watchdog may have forgotten its vouchers",
+        )?;
+    }
     Ok(time + case.longest_lease() * 11 / 10 + 6_000)
 }
 

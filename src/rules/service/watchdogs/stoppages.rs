@@ -6,7 +6,7 @@ use crate::decision::switch::Switch;
 use crate::model::names::{LogTime, RegionName};
 use crate::plan::steps::commits::COMMIT_TTL;
 use crate::sabotage::Sabotage;
-use crate::service::grants::LeaseKind;
+use crate::service::grants::{LeaseKind, NoLease};
 use crate::service::state::ServiceState;
 use crate::writer::messages::Stoppage;
 use crate::writer::roster::RosterMember;
@@ -22,6 +22,8 @@ const RETURN_PATIENCE: Duration = Duration::from_secs(6);
 pub(crate) enum OwnFence {
     /// No watchdog of the primary has heard of the restore.
     SinceRestore,
+    /// It gets its lease after this time.
+    LeaseComes(Duration),
     /// They count from this time on, unless the lease is withheld again.
     Until(LogTime),
 }
@@ -74,7 +76,10 @@ impl ServiceState {
         let end = self
             .end_of_recovery(primary, checks)
             .max(heard.map(|at| at.after(RETURN_PATIENCE)))?;
-        (now < end).then_some(OwnFence::Until(end))
+        (now < end).then(|| match self.grant_lease(LeaseKind::Writer, primary, now) {
+            Err(NoLease::Waiting(_, left)) => OwnFence::LeaseComes(left),
+            _ => OwnFence::Until(end),
+        })
     }
 
     /// When so many checks of a region have passed after its last stoppage, if nothing else is wrong with it.

@@ -1,7 +1,7 @@
 //! Old primaries: those that a switch has fenced, and those that it could not.
 
 use quorate_rules::{
-    Cause, RegionName, Rule, RuleOutcome, ServiceState, Stoppage, Switch, Verdict,
+    Cause, RegionName, Rule, RuleOutcome, ServiceState, Stoppage, Switch, Verdict, join,
 };
 
 use crate::findings::advice::Advice;
@@ -82,7 +82,7 @@ fn fenced(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
         let writer = service.writer()?;
         (
             format!("region {region} is fenced until its database is a replica of {writer}"),
-            state.refusal_of_gate(service, region),
+            state.way_back(service, region),
         )
     } else if is_down {
         let text = format!("region {region} was fenced, so its probes fail");
@@ -126,7 +126,7 @@ impl ClusterState {
     }
 
     /// Whether the region was not down before a switch fenced it, so that its failures are Quorate's own doing.
-    pub(crate) fn is_only_fenced(&self, service: &ServiceState, region: &RegionName) -> bool {
+    pub fn is_only_fenced(&self, service: &ServiceState, region: &RegionName) -> bool {
         let fence = self.fence_of(service, region);
         let released = fence.and_then(|switch| switch.procedure.as_ref()?.released);
         released.is_some_and(|it| service.down_since(region).is_none_or(|down| down > it.at))
@@ -139,11 +139,15 @@ impl ClusterState {
         steps.is_some_and(|it| it.is_planned) && self.is_only_fenced(service, region)
     }
 
-    /// Only the action knows the database, and so the command that makes it a replica.
-    fn refusal_of_gate(&self, service: &ServiceState, region: &RegionName) -> Option<String> {
+    /// Only the gate's action knows the database, and so the command that makes it a replica. The watchdog may have tried that.
+    fn way_back(&self, service: &ServiceState, region: &RegionName) -> Option<String> {
         let results = self.check_rules(&service.next_intent(region, Cause::Failover));
         let mut gates = results.into_iter().filter(|it| it.rule == Rule::GateAction);
-        let failed = gates.find(|result| result.outcome == RuleOutcome::Fail)?;
-        Some(failed.detail.to_string())
+        let failed = gates.find(|result| result.outcome == RuleOutcome::Fail);
+        let member = service.stopped_server(region, self.log_time())?;
+        let warning = member.report.warning.as_ref();
+        let warning = warning.map(|why| format!("{} warns: {why}", member.id()));
+        let reasons = failed.map(|it| it.detail.to_string()).into_iter();
+        Some(join(reasons.chain(warning), "; ")).filter(|text| !text.is_empty())
     }
 }
