@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from .outcome import Failed
 from .postgresql import PostgreSQL
-from .postgresql_processes import status_of
+from .postgresql_processes import Postmaster
 
 OWNER = "postgres"
 # pg_ctl's own limit is a minute, which a checkpoint or a recovery can exceed.
@@ -74,7 +74,10 @@ class Installation(NamedTuple):
         data = Path(server.value("SHOW data_directory")).resolve()
         if not os.access(data, os.W_OK):
             raise Failed(f"this user may not write to {data}. Run the command as root, or as the user of the server")
-        process = Path("/proc", str(status_of(int(server.value("SELECT pg_backend_pid()")))[1]))
+        postmaster = Postmaster(int((data / "postmaster.pid").read_text().split()[0]), data, "")
+        if not postmaster.is_visible():
+            raise Failed("the server's process cannot be seen. If it runs in a container, this command cannot restart it")
+        process = Path("/proc", str(postmaster.pid))
         log = (process / "fd/2").resolve()
         named = (data / name for name in server.column(OWN_FILES))
         own = {file for file in (*named, *data.glob("*.conf")) if data in file.resolve().parents and file.is_file()}

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import signal
+import socket
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -22,6 +24,7 @@ class Postmaster(NamedTuple):
 
     pid: int
     data: Path
+    address: str
 
     @classmethod
     def find(cls) -> Postmaster | None:
@@ -31,19 +34,23 @@ class Postmaster(NamedTuple):
         for directory in [host] if host.startswith("/") else SOCKET_DIRECTORIES:
             for port in ports:
                 with suppress(OSError, ValueError):
-                    pid, data, *_ = Path(directory, f".s.PGSQL.{port.strip()}.lock").read_text().splitlines()
-                    return cls(int(pid), Path(data))
+                    path = f"{directory}/.s.PGSQL.{port.strip()}"
+                    pid, data, *_ = Path(f"{path}.lock").read_text().splitlines()
+                    return cls(int(pid), Path(data), path)
         return None
 
-    def runs(self) -> bool:
+    def is_visible(self) -> bool:
+        """One in a container is not: its number means another process here."""
         return self._is_of_server(self.pid)
 
     def why_no_sessions(self) -> str | None:
         """Why it would begin no session, although those that exist may work."""
-        if not self.runs():
-            return "its postmaster is dead"
+        if not self.is_visible():
+            with socket.socket(socket.AF_UNIX) as probe:
+                probe.setblocking(False)
+                return "its postmaster is dead" if probe.connect_ex(self.address) == errno.ECONNREFUSED else None
         with suppress(OSError):
-            if status_of(self.pid)[0] in "Tt":
+            if Path(f"/proc/{self.pid}/stat").read_bytes().rpartition(b")")[2].split()[0] in b"Tt":
                 return "its postmaster is suspended"
             if "stopping" in (self.data / "postmaster.pid").read_text().split():
                 return SHUTTING_DOWN
@@ -64,9 +71,3 @@ class Postmaster(NamedTuple):
             return os.path.samefile(f"/proc/{pid}/cwd", self.data)
         except OSError:
             return False
-
-
-def status_of(pid: int) -> tuple[str, int]:
-    """Its state, and its parent."""
-    state, parent, *_ = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-    return state.decode(), int(parent)
