@@ -120,7 +120,7 @@ pub use self::plan::handover::{Handover, WriteAccess};
 pub use self::plan::moves::Moves;
 pub use self::plan::outside::LeftToPerson;
 pub use self::plan::rollout::{RolloutWait, Rollouts};
-pub use self::plan::steps::commits::{COMMIT_TTL, NoWrites};
+pub use self::plan::steps::commits::NoWrites;
 pub use self::plan::steps::moves::{Advance, DeadEnd, NextMove, StepHold, StepWait};
 pub use self::plan::steps::next::Sequencer;
 pub use self::plan::steps::stalled::{Obstacle, Stalled};
@@ -163,7 +163,7 @@ pub use self::writer::messages::{
     WatchdogReport, WatchdogRole,
 };
 pub use self::writer::promises::{NoPromise, PromiseRequest};
-pub use self::writer::roster::{FencePause, Roster, RosterMember};
+pub use self::writer::roster::{COMMIT_TTL, FencePause, Roster, RosterMember};
 pub use self::writer::server::{ServerAnswer, ServerOrder};
 pub use self::writer::upkeep::{Upkeep, UpkeepRefusal};
 pub use self::writer::watchdog::{Opening, Watchdog, WatchdogMemory};

@@ -46,6 +46,9 @@ impl State {
             service.adopt_again();
             service.leases.forget_holders();
             service.roster.restore(stamp, service.epoch());
+            if self.version.number.knows_own_fences() {
+                service.roster.forget_commits();
+            }
             // The lost nodes need that long to notice the restore, whatever the policy says.
             service.note_given_leases(LEASE.max(service.longest_lease(stamp.at)));
         }

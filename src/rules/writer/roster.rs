@@ -12,6 +12,9 @@ use crate::writer::messages::{RosterRevision, WatchdogCertificate, WatchdogId, W
 /// For how long a watchdog counts as running after its last entry.
 pub(crate) const SIGN_TTL: Duration = Duration::from_secs(15);
 
+/// For how long a test commit counts. A healthy watchdog gets two or three into the log in this time.
+pub const COMMIT_TTL: Duration = Duration::from_secs(10);
+
 /// How many watchdogs a region may have.
 const MEMBERS_LIMIT: usize = 16;
 
@@ -244,13 +247,17 @@ impl Roster {
         }
     }
 
+    /// Those of a backup say nothing of where the writer is now.
+    pub(crate) fn forget_commits(&mut self) {
+        for member in &mut self.members {
+            member.report.commit = None;
+        }
+    }
+
     /// Since the backup, the lost cluster may have begun a pause, or named other vouchers. So each watchdog must confirm this roster.
     pub(crate) fn restore(&mut self, stamp: Stamp, epoch: Epoch) {
         // One that was silent at the time of the backup stays too: it may have returned.
         self.depose_writer(stamp, epoch);
-        for member in &mut self.members {
-            member.report.commit = None;
-        }
         if !self.members.is_empty() {
             self.revision = RosterRevision {
                 term: epoch.incarnation().start(),

@@ -1,13 +1,8 @@
 //! Why no test commit of a database arrives.
 
-use std::time::Duration;
-
 use crate::model::names::RegionName;
 use crate::service::grants::NoLease;
 use crate::service::watchdogs::clearance::WriterObstacle;
-
-/// For how long a test commit counts. A healthy watchdog gets two or three into the log in this time.
-pub const COMMIT_TTL: Duration = Duration::from_secs(10);
 
 /// The likeliest reason why no test commit arrives.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

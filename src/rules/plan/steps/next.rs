@@ -12,7 +12,7 @@ use crate::model::action::{ActionCall, RuleOutcome};
 use crate::model::names::{LogTime, RegionName, StepName};
 use crate::model::step::{InOutage, Promotion, StepPhase, Work};
 use crate::plan::moves::Moves;
-use crate::plan::steps::commits::{COMMIT_TTL, NoWrites};
+use crate::plan::steps::commits::NoWrites;
 use crate::plan::steps::moves::{
     Advance, DeadEnd, Detour, ELECTION_DOUBT, NextMove, StepHold, StepWait, WATCHDOG_PATIENCE,
 };
@@ -21,7 +21,7 @@ use crate::service::grants::{LeaseKind, NoLease};
 use crate::service::state::ServiceState;
 use crate::service::watchdogs::clearance::WriterObstacle;
 use crate::writer::lease::with_margin;
-use crate::writer::roster::RosterMember;
+use crate::writer::roster::{COMMIT_TTL, RosterMember};
 
 /// A watchdog that has missed a report is the likelier cause than what it said last.
 const OVERDUE_AFTER: Duration = Duration::from_secs(7);

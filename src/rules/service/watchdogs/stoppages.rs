@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use crate::decision::switch::Switch;
 use crate::model::names::{LogTime, RegionName};
-use crate::plan::steps::commits::COMMIT_TTL;
 use crate::sabotage::Sabotage;
 use crate::service::grants::{LeaseKind, NoLease};
 use crate::service::state::ServiceState;
 use crate::writer::messages::Stoppage;
-use crate::writer::roster::RosterMember;
+use crate::writer::roster::{COMMIT_TTL, RosterMember};
 
 /// After a refused login, `PgBouncer` tries no other for 15 s.
 const POOLER_RETRY: Duration = Duration::from_secs(16);
