@@ -191,11 +191,8 @@ def a_primary_that_was_never_fenced_rejoins(west: Server, east: Server) -> None:
         east.start()
         assert fails(call("lag", west, east, 6), "receives nothing")
         assert fails(call("promote", west, east, 5), "refuses epoch 5")
-        east.process.send_signal(signal.SIGINT)
-        east.process.wait()
-    else:
-        refusal = east.attempt("rejoin", west.address)
-        assert "has writes that" in refusal.stderr, refusal
+    refusal = east.attempt("rejoin", west.address)
+    assert "has writes that" in refusal.stderr, refusal
     east.rejoin(west, "--discard")
     await_no_lag(west, east)
     until("both have the same rows", lambda: east.numbers() == west.numbers())

@@ -4,13 +4,13 @@ import itertools
 import re
 import shlex
 import time
-from pathlib import Path
 
 from harness import (
     IS_POSTGRESQL,
     KIND,
     PATIENCE,
     PROGRAM,
+    SHIPPED,
     Server,
     await_no_lag,
     call,
@@ -38,7 +38,7 @@ def await_commit(server: Server) -> None:
 def stop_unit(server: Server) -> float:
     """Returns the end of the last lease."""
     server.release("unrenewed")
-    unit = Path(PROGRAM).with_name(f"quorate-{KIND}.service").read_text()
+    unit = SHIPPED.with_name(f"quorate-{KIND}.service").read_text()
     (command,) = re.findall(r"^ExecStopPost=-(.*)", unit, re.MULTILINE)
     server.do("beside", *(PROGRAM if word.endswith(KIND) else word for word in shlex.split(command)))
     return int((server.home / "lease").read_text()) / 1000
