@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Path, State as Shared};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
@@ -22,7 +22,7 @@ use crate::cluster::Cluster;
 use crate::standing::Standing;
 use quorate_rules::{
     Briefing, Epoch, JobLease, LeaseKind, LogTime, NoLease, RegionName, ServiceName, ServiceState,
-    WatchdogId, millis,
+    WatchdogId, clip, millis,
 };
 use quorate_telling::ClusterState;
 
@@ -48,9 +48,9 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// The two routes.
 pub fn router(cluster: Arc<dyn Cluster>) -> Router {
     Router::new()
+        .route("/v1/services/{service}/regions/{region}", get(region))
         .route(
             "/v1/services/{service}/regions/{region}/active",
             get(active),
@@ -61,8 +61,27 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
 
 /// How many services a refusal lists. gRPC sends it in a header.
 const NAMED_SERVICES: usize = 20;
+/// In characters.
+const SERVER_NAME_LIMIT: usize = 300;
 
 type Names = Path<(String, String)>;
+
+/// What the service file says of a region, so that an application can compare its own settings.
+async fn region(
+    Shared(cluster): Shared<Arc<dyn Cluster>>,
+    Path(names): Names,
+) -> Result<Json<Value>, Refusal> {
+    refuse_if_retired(&*cluster)?;
+    let mut answer = Err(Refusal::Unknown("the state was not shown".into()));
+    cluster.with_state(&mut |state, _| {
+        answer = find(state, &names).map(|(service, region)| {
+            let region = service.config().region(&region);
+            let table = region.and_then(|region| region.dynamodb.as_ref());
+            json!({ "dynamodb": table.map(|it| json!({ "table": it.table, "region": it.region })) })
+        });
+    });
+    answer.map(Json)
+}
 
 async fn active(
     Shared(cluster): Shared<Arc<dyn Cluster>>,
@@ -86,8 +105,14 @@ async fn active(
 async fn lease(
     Shared(cluster): Shared<Arc<dyn Cluster>>,
     Path(names): Names,
+    headers: HeaderMap,
 ) -> Result<Json<Value>, Refusal> {
     let began = Instant::now();
+    if let Some(holders) = cluster.lease_holders() {
+        let server = headers.get("quorate-server");
+        let server = server.and_then(|name| name.to_str().ok());
+        holders.note(&clip(server.unwrap_or("http"), SERVER_NAME_LIMIT), None);
+    }
     let reading = confirm_lease(&*cluster, &names, LeaseKind::Jobs, None).await?;
     let epoch = reading
         .epoch

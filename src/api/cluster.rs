@@ -1,11 +1,13 @@
 //! What the servers need from the cluster: read, propose, change the membership. `node` implements it, and so do tests.
 
+use std::time::Duration;
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 
+use crate::lease_holders::LeaseHolders;
 use crate::reads::{compute, survey};
 use crate::standing::Standing;
 use quorate_base::tls::Identity;
@@ -161,6 +163,16 @@ pub trait Cluster: Send + Sync + 'static {
     /// What the provider of the record makes of these values: some raise a TTL.
     fn published(&self, _: &Record, wanted: &RrSet) -> RrSet {
         wanted.clone()
+    }
+
+    /// How long the record's provider usually needs to publish.
+    fn publication_time(&self, _: &Record) -> Option<Duration> {
+        None
+    }
+
+    /// Who has asked this node for a lease.
+    fn lease_holders(&self) -> Option<&LeaseHolders> {
+        None
     }
 
     /// Whether this node was a member and was removed.

@@ -63,7 +63,7 @@ fn expiry(member: &MemberStatus) -> Option<Finding> {
     member.certificate_expires?;
     let pointer = Pointer::after(',', &Advice::MemberList);
     let text = format!(
-        "the certificate of node {} expires soon: renew it with `quoratectl pki renew DIR`{pointer}",
+        "the certificate of node {} expires soon: renew it with `quoratectl cluster apply`{pointer}",
         member.id
     );
     Some(

@@ -15,6 +15,7 @@ mod convert;
 pub mod findings;
 pub mod grpc;
 pub mod http;
+pub mod lease_holders;
 pub mod long_text;
 pub mod metrics;
 mod node_findings;

@@ -115,6 +115,11 @@ pub fn is_in_a_home(path: &Path) -> bool {
         .any(|home| path.starts_with(home))
 }
 
+/// Whether `ProtectHome` or `PrivateTmp` in the node's unit hide the path, whatever its mode is.
+pub fn is_hidden_by_unit(path: &Path) -> bool {
+    is_in_a_home(path) || path.starts_with("/tmp") || path.starts_with("/var/tmp")
+}
+
 /// The first directory on the way to a file that this process cannot enter.
 fn closed_directory(path: &Path) -> Option<PathBuf> {
     let reached = path

@@ -1,5 +1,6 @@
 //! The daemon: one node of a cluster, the preparation of its store, and the demonstration.
 
+use std::net::{SocketAddr, TcpListener};
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::Context;
@@ -71,6 +72,9 @@ enum Command {
         /// The user that the node runs as [default: the owner of its data directory, or quorate].
         #[arg(long, value_name = "NAME")]
         user: Option<NodeUser>,
+        /// Also try to listen at this address. `quoratectl cluster` gives those that are new to the node.
+        #[arg(long, value_name = "ADDRESS", hide = true)]
+        listen: Vec<SocketAddr>,
     },
     /// Asks the node on this machine whether it runs: exit code 0 or 1, for the health checks of containers.
     #[command(after_help = "Examples:\n  quorated health")]
@@ -117,7 +121,11 @@ fn main() -> ExitCode {
         Command::Run(args) => run(&args),
         Command::Setup { setup, config } => set_up(setup, &config),
         Command::Init(args) => init(&args),
-        Command::CheckConfig { config, user } => check_config(&config, user),
+        Command::CheckConfig {
+            config,
+            user,
+            listen,
+        } => try_listening(&listen).and_then(|()| check_config(&config, user)),
         Command::Health(args) => runtime().and_then(|runtime| runtime.block_on(health(&args))),
         Command::Documents { directory } => documents::write(Cli::command(), &directory)
             .map(|()| ExitCode::SUCCESS)
@@ -130,6 +138,15 @@ fn main() -> ExitCode {
         note(format!("quorated: {}", describe(&why)));
         ExitCode::FAILURE
     })
+}
+
+fn try_listening(addresses: &[SocketAddr]) -> anyhow::Result<()> {
+    for address in addresses {
+        if let Err(error) = TcpListener::bind(address) {
+            anyhow::bail!("the node could not listen at {address}: {error}");
+        }
+    }
+    Ok(())
 }
 
 /// The error with its causes. Many errors name their cause themselves.

@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::{net::TcpStream, time::timeout};
 
 use quorate_base::runtime::WallClock;
-use quorate_client::backup::save;
+use quorate_client::backup::{load, save};
 use quorate_client::connect::Session;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::files;
@@ -22,8 +22,6 @@ use quorate_raft::{Backup, Member, Restoration, StoppedNode};
 use quorate_rules::{Actor, NodeId, RegionName, ServiceName, ServiceState, clip, instant, millis};
 use quorate_telling::ClusterState;
 
-/// The longest backup that is read, in bytes.
-const BACKUP_LIMIT: u64 = 512 << 20;
 /// How long a node that still runs may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest reason, in characters.
@@ -45,7 +43,7 @@ pub struct BackupArguments {
 /// What to restore, and whether to do it.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Run it on the node's machine, while the node is stopped.\n\n\
+    after_help = "Run it on the node's machine, while the node is stopped. With a cluster file, use `quoratectl cluster restore`.\n\n\
     Examples:\n  quoratectl restore --yes --reason 'nodes 2 and 3 are lost'\n  \
     quoratectl restore prod.backup --yes --reason 'all nodes are lost'"
 )]
@@ -134,13 +132,8 @@ pub async fn backup(
 
 /// Checks a backup that exists.
 pub fn check_file(arguments: &BackupArguments, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let bytes = files::read(&arguments.file, BACKUP_LIMIT)?;
-    show(
-        &arguments.file,
-        bytes.len(),
-        &decode(&bytes, &arguments.file)?,
-        screen,
-    )
+    let (bytes, backup) = load(&arguments.file)?;
+    show(&arguments.file, bytes, &backup, screen)
 }
 
 fn show(
@@ -182,8 +175,8 @@ pub async fn restore(
     } = arguments;
     let (node, _) = config::load_node(&node_config).map_err(|error| usage(error.to_string()))?;
     // Root may read this file, and the node's user perhaps not.
-    let read = |file: &Path| decode(&files::read(file, BACKUP_LIMIT)?, file);
-    let saved = file.as_deref().map(read).transpose()?;
+    let saved = file.as_deref().map(load).transpose()?;
+    let saved = saved.map(|(_, backup)| backup);
     become_owner(&node.data)
         .map_err(|error| usage(format!("cannot become the user of the node: {error}")))?;
     let mut store = StoppedNode::open(&node.data, ClusterState::TYPE)
@@ -236,11 +229,6 @@ pub async fn restore(
 
 fn refused(why: String) -> Failure {
     Failure::new(Exit::Refused, why)
-}
-
-fn decode(bytes: &[u8], file: &Path) -> Result<Backup, Failure> {
-    Backup::decode(bytes, ClusterState::TYPE)
-        .map_err(|error| Failure::new(Exit::Invalid, format!("{}: {error}", file.display())))
 }
 
 /// The state to continue with: a backup on a new node, its own on a surviving one.

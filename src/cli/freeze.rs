@@ -1,10 +1,12 @@
 //! `quoratectl freeze` and `unfreeze`: stop automatic switches, and let them resume.
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
 
+use crate::deploy;
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, printable};
@@ -15,6 +17,7 @@ use quorate_rules::{human_duration, millis};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     quoratectl freeze app --reason 'database migration' --for 2h\n  \
+    quoratectl freeze app --reason deploy --for 15m -- ./deploy.sh\n  \
     quoratectl freeze --reason 'provider maintenance'")]
 pub struct FreezeArguments {
     /// One service [default: the whole cluster]
@@ -25,6 +28,9 @@ pub struct FreezeArguments {
     /// End it after this time [default: only with `unfreeze`]
     #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration)]
     lasts: Option<Duration>,
+    /// Run this, wait until the service is up, and end the freeze. Somebody else's freeze stays
+    #[arg(last = true, value_name = "COMMAND", requires_all = ["service", "lasts"])]
+    command: Vec<OsString>,
 }
 
 /// What to unfreeze.
@@ -44,12 +50,17 @@ pub async fn freeze(
         service,
         reason,
         lasts,
+        command,
     } = arguments;
     let request = v1::FreezeRequest {
         service: service.clone().unwrap_or_default(),
         reason,
         for_ms: lasts.map(millis),
+        only_own: !command.is_empty(),
     };
+    if request.only_own {
+        return deploy::run(request, &command, session, screen).await;
+    }
     let frozen = session.call(Kind::Write, request, Admin::freeze).await?;
     screen.report(frozen.consequences);
     answer(service.as_deref(), true, lasts, screen)
@@ -63,6 +74,7 @@ pub async fn unfreeze(
     let service = arguments.service;
     let request = v1::UnfreezeRequest {
         service: service.clone().unwrap_or_default(),
+        only_own: false,
     };
     let unfrozen = session.call(Kind::Write, request, Admin::unfreeze).await?;
     screen.report_only(unfrozen.consequences, |shown| {

@@ -5,6 +5,7 @@
 //! shows the API's messages, and beside them the keys of earlier releases. The exit code is an [`Exit`].
 
 mod backup;
+mod deploy;
 pub mod documents;
 mod drain;
 mod dynamodb;
@@ -63,7 +64,7 @@ Everyday:
   lease        Runs a command only in the region that holds the lease (run)
   watchdog     Lets a database write in one region only (run, list, pause, resume, forget, disarm)
 Set up:
-  cluster      The nodes, over ssh (create, apply, export, upgrade, version, replace, destroy)
+  cluster      Nodes over ssh (create, apply, export, upgrade, version, replace, restore, destroy)
   service      Service files (init, check, apply, list, show, remove, health-checks, schema)
   provider     DNS providers and what their credentials may do (list, check, test, policy)
   dynamodb     Replicas of DynamoDB tables (replicas, replicate, lag)

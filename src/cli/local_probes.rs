@@ -9,9 +9,10 @@ use quorate_aws::{self as aws, dynamodb::DynamoDb};
 use quorate_base::settings::diagnostic::Diagnostic;
 use quorate_client::failure::{Exit, Failure};
 use quorate_probe::networks::Networks;
-use quorate_probe::{self as probe, Client, probe_once};
-use quorate_rules::{Probe, RegionName, Service};
-use quorate_service_file::{self as service_file, starter::Starter};
+use quorate_probe::{self as probe, Client, probe_once, read_json};
+use quorate_rules::{Check, Probe, RegionName, Service};
+use quorate_service_file as service_file;
+use quorate_service_file::starter::{LARAVEL_TIMEOUT, Starter};
 
 /// On their own machine, people may probe private addresses too.
 pub const ALL_NETWORKS: [&str; 2] = ["0.0.0.0/0", "::/0"];
@@ -55,6 +56,17 @@ impl LocalProbes {
             },
         });
         join_all(tried).await
+    }
+
+    /// Whether the Laravel package answers this probe.
+    pub async fn finds_laravel(&self, probe: &Probe) -> bool {
+        let Check::Http(check) = &*probe.check else {
+            return false;
+        };
+        let answer = read_json(&self.0, check.clone(), LARAVEL_TIMEOUT).await;
+        answer.is_ok_and(|json| {
+            json["status"] == "UP" && json["dependencies"].is_object() && json["region"].is_string()
+        })
     }
 }
 

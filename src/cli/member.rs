@@ -391,7 +391,7 @@ fn members(members: &[MemberStatus]) -> String {
         if let Some(expires) = member.certificate_expires.as_ref().and_then(rfc3339) {
             let id = member.id;
             text += &format!(
-                "the certificate of node {id} expires at {expires}: renew it with `quoratectl pki renew DIR`\n"
+                "the certificate of node {id} expires at {expires}: renew it with `quoratectl cluster apply`\n"
             );
         }
     }

@@ -54,9 +54,9 @@ pub enum Command {
         /// Take the next step of replacing the CA; the answer says what to do before the step after it
         #[arg(long)]
         replace_ca: bool,
-        /// How long the new certificates are valid, but no longer than the CA
-        #[arg(long, default_value_t = 365)]
-        days: u32,
+        /// How long they are valid [default: 365]; without it, nodes and watchdogs get as long as the CA
+        #[arg(long)]
+        days: Option<u32>,
     },
     /// Has the cluster refuse all certificates of a person or node at once, also over open connections
     #[command(
@@ -120,12 +120,12 @@ pub struct Issue {
     /// The name of a person or program, as the audit log shows it
     #[arg(long, value_name = "NAME", requires = "role")]
     person: Option<String>,
-    /// What they may do: viewer (read), operator (switch, freeze), pipeline (services, rollouts), watchdog (leases), admin (all)
+    /// What they may do: viewer (read), operator (switch, freeze), pipeline (services, deploys), watchdog (leases), admin (all)
     #[arg(long, requires = "person")]
     role: Option<Role>,
-    /// How long it is valid
-    #[arg(long, default_value_t = 365)]
-    days: u32,
+    /// How long it is valid [default: 365]; without it, a node or watchdog gets as long as the CA
+    #[arg(long)]
+    days: Option<u32>,
     /// How long it is valid, in place of --days
     #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration, conflicts_with_all = ["days", "node_id"])]
     validity: Option<Duration>,
@@ -162,7 +162,8 @@ pub async fn run(
                 pki::renew(&dir, days)?
             };
             if !replace_ca {
-                warn_of_ending_ca(&dir, Duration::from_hours(24) * days, screen);
+                let wanted = days.map_or(CA_NOTICE, |days| Duration::from_hours(24) * days);
+                warn_of_ending_ca(&dir, wanted, screen);
             }
             warn_of_watchdogs(&dir, renewal.ca, screen);
             return screen.answer(&renewal, |renewal| describe(&dir, renewal));
@@ -193,6 +194,7 @@ pub async fn run(
                     ));
                 }
             };
+            let days = days.unwrap_or(pki::usual_days(&identity));
             let validity = validity.map_or_else(|| pki::in_days(days), Ok)?;
             warn_of_ending_ca(&dir, validity, screen);
             pki::issue_into(
@@ -467,6 +469,7 @@ fn describe(dir: &Path, Renewal { ca, certificates }: &Renewal) -> String {
     };
     text += "; run `systemctl reload quorated` on each node\n";
     text += "watchdogs and `lease run` need these files too, or their writes and jobs stop\n";
+    text += "with a cluster file, `quoratectl cluster apply` copies them to its machines\n";
     if !certificates.is_empty() {
         text += &format!("certificates outside {dir} were not renewed: issue them again\n");
     }

@@ -135,7 +135,7 @@ pub(super) fn active_names(primary: &str, active: &[String]) -> String {
     }
 }
 
-fn active_regions(service: &ServiceVerdict) -> impl Iterator<Item = &RegionVerdict> {
+pub(super) fn active_regions(service: &ServiceVerdict) -> impl Iterator<Item = &RegionVerdict> {
     service.regions.iter().filter(|each| {
         Some(&each.region) == service.active_region.as_ref()
             || service.active_regions.contains(&each.region)

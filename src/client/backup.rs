@@ -1,4 +1,4 @@
-//! Fetches the cluster's whole state into a file.
+//! Fetches the cluster's whole state into a file, and reads such files.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -9,6 +9,9 @@ use crate::files;
 use quorate_proto::v1;
 use quorate_raft::Backup;
 use quorate_telling::ClusterState;
+
+/// The longest backup that is read, in bytes.
+const LIMIT: u64 = 512 << 20;
 
 /// Creates the file. Returns its length and what it contains.
 pub async fn save(file: &Path, session: &Session) -> Result<(usize, Backup), Failure> {
@@ -36,4 +39,15 @@ pub async fn save(file: &Path, session: &Session) -> Result<(usize, Backup), Fai
         .map_err(|error| files::cannot("write", file, error))?;
     files::finish(new, file)?;
     Ok((bytes.len(), backup))
+}
+
+/// Reads a file, and checks all of it. Also returns its length.
+pub fn load(file: &Path) -> Result<(usize, Backup), Failure> {
+    let bytes = files::read(file, LIMIT)?;
+    Ok((bytes.len(), decode(&bytes, &file.display().to_string())?))
+}
+
+pub fn decode(bytes: &[u8], place: &str) -> Result<Backup, Failure> {
+    Backup::decode(bytes, ClusterState::TYPE)
+        .map_err(|error| Failure::new(Exit::Invalid, format!("{place}: {error}")))
 }

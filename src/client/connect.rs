@@ -648,7 +648,7 @@ fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
     };
     let hint = match (exit, statuses.len()) {
         (Exit::Forbidden, _) => {
-            "check --ca, --cert and --key; `quoratectl pki issue DIR --person NAME --role ROLE` makes certificates of this cluster's CA".to_owned()
+            "check --ca, --cert and --key; `quoratectl pki issue DIR --person NAME --role ROLE` makes certificates of this cluster's CA, and `quoratectl cluster apply` renews expired ones".to_owned()
         }
         (_, 0) => "is `quorated` running there, and may you reach its port?".to_owned(),
         (_, answers) if answers < attempts.len() => {

@@ -40,6 +40,18 @@ impl HttpAccess {
             ),
         })
     }
+
+    /// A warning if other machines would send their secrets to this address unencrypted.
+    pub(super) fn secrets_in_clear(&self, address: Option<SocketAddr>) -> Option<Warning> {
+        let address = address.filter(|address| !address.ip().to_canonical().is_loopback())?;
+        let has_secret = self.password.is_some() || !self.tokens.is_empty();
+        (has_secret && self.tls.is_none()).then(|| Warning {
+            path: Path::default().key("node").key("http"),
+            message: format!(
+                "tokens and passwords reach {address} unencrypted: add {CERTIFICATE} and {KEY} to [node]"
+            ),
+        })
+    }
 }
 
 /// PEM files, absolute paths.

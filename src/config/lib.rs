@@ -241,7 +241,9 @@ pub fn parse(
     if let Some(config) = &config {
         document.validated(check_controls(config));
         let closed_page = config.http_access.closed_page(config.node.http);
-        warnings.extend(closed_page.map(|warning| document.place(warning)));
+        let in_clear = config.http_access.secrets_in_clear(config.node.http);
+        let found = closed_page.into_iter().chain(in_clear);
+        warnings.extend(found.map(|warning| document.place(warning)));
     }
     document.finish(config.map(|config| (config, warnings)))
 }

@@ -182,6 +182,13 @@ impl Rehearsal<'_> {
         }
         DrillFinding::of_cluster(
             match service.map(|service| (service.open(), service.primary())) {
+                Some((Some(open), _)) if self.is_publishing() => Finding::pass(
+                    SWITCH,
+                    format!(
+                        "the provider is publishing epoch {}, for which a failover does not wait",
+                        open.epoch
+                    ),
+                ),
                 Some((Some(open), _)) => Finding::fail(
                     SWITCH,
                     format!("epoch {} is under way to {}", open.epoch, open.to),
@@ -204,6 +211,16 @@ impl Rehearsal<'_> {
                 ),
             },
         )
+    }
+
+    /// Whether the providers hold the last switch, and their nameservers still have time to answer it.
+    fn is_publishing(&self) -> bool {
+        let Some(service) = self.state.services().get(&self.intent.service) else {
+            return false;
+        };
+        let mut records = service.delivery().records().iter();
+        service.open().is_some_and(|open| open.answered().is_none())
+            && records.all(|it| it.is_held() && !service.is_late(it, self.state.log_time()))
     }
 
     /// The fresh probes of each node, and whether enough sites reach the candidate.
@@ -353,6 +370,9 @@ impl Rehearsal<'_> {
                         format!("{}: {}", line.server, line.answer),
                         hint,
                     )
+                } else if self.is_publishing() {
+                    let hint = "repeat the drill when the provider has published the last switch";
+                    Finding::unknown(NAMESERVERS, format!("{detail} so far"), hint)
                 } else {
                     let hint = "if only its TTL is higher, its clients would see a switch late; \
                         otherwise it does not follow the provider, and they would not see it";

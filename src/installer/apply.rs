@@ -5,18 +5,18 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 
+use super::certificates::{self, Delivery, Holders};
 use super::file::{self, ClusterFile, Machine};
-use super::host::Stage;
+use super::host::Host;
 use super::inventory::{Inventory, Node};
 use super::members::Members;
 use super::plan::{self, Change, Effect, Vote};
 use super::programs::Catalog;
-use super::rolling::{Leaver, Rolling, Turn};
-use super::settings::Key;
-use super::turns::{borrow_files, choose_programs, leavers, nodes, turn};
-use super::wanted::identity;
+use super::rolling::{Absentee, Leaver, Rolling, Turn};
+use super::servers::{self, Access};
 use super::warnings::warn;
-use super::{agree_on, machines};
+use super::{agree_on, check, http_port, machines, new_ca, turns};
+use quorate_base::tls::pki::Issued;
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
@@ -24,30 +24,42 @@ use quorate_client::version::describe_version;
 use quorate_proto::v1::ListMembersResponse;
 use quorate_rules::NodeId;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(
     after_help = "Examples:\n  quoratectl cluster apply cluster.toml --dry-run\n  quoratectl cluster apply cluster.toml"
+)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a flag of the command"
 )]
 pub struct Arguments {
     /// The cluster file, from `cluster create` or `cluster export`
     #[arg(default_value = file::NAME)]
-    file: PathBuf,
+    pub(super) file: PathBuf,
     /// Check the file on every machine and show the plan, but change nothing
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Also replace files that were edited by hand on a machine
     #[arg(long)]
-    overwrite: bool,
+    pub(super) overwrite: bool,
+    /// Also replace the CA. The old one stays until every watchdog and job has the new one
+    #[arg(long)]
+    pub(super) replace_ca: bool,
+    /// A holder of leases for which the new CA does not wait
+    #[arg(long, value_name = "NAME")]
+    pub(super) without: Vec<String>,
     /// Do not ask whether the plan is right
     #[arg(long, short)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 #[derive(Serialize)]
-struct Applied {
+pub(super) struct Applied {
     cluster: String,
     dry_run: bool,
     changes: Vec<NodeChange>,
+    /// Certificates, and the files of servers.
+    deliveries: Vec<Delivery>,
 }
 
 #[derive(Serialize)]
@@ -63,172 +75,328 @@ pub(super) async fn run(
     connection: &Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let file = ClusterFile::load(&arguments.file)?;
-    let members = Members(connection.context()?);
-    let cluster = members.list().await?;
-    let inventory = Inventory::for_cluster(&members.0, &file.name)?;
-    inventory.require_name(&cluster.cluster)?;
+    let name = ClusterFile::load(&arguments.file)?.name;
+    let mut context = connection.context()?;
+    let inventory = Inventory::for_cluster(&context, &name)?;
     let _lock = inventory.lock()?;
-
-    let nodes = nodes(&file, &cluster, &inventory).await?;
-    let hosts = machines::connect(&nodes, screen).await.map_err(|failure| match failure.exit {
-        Exit::Unreachable => failure.hint("ssh must reach every machine in the file. If one is lost, put another site in its place there"),
-        _ => failure,
-    })?;
+    let _borrowed = certificates::renew_own(&mut context, &inventory, arguments.dry_run, screen)?;
     let mut rolling = Rolling {
-        members,
+        members: Members(context),
         inventory,
         context_file: connection.file(),
     };
-    let mut catalog = Catalog::new()?;
-    let mut turns = vec![];
-    for ((machine, node), host) in file.machines.into_iter().zip(nodes).zip(hosts) {
-        let mut turn = turn(machine, node, host, &cluster, &rolling).await?;
-        choose_programs(&mut turn, &mut catalog, screen).await?;
-        turns.push(turn);
-    }
-    turns.sort_by_key(|turn| cluster.leader == Some(turn.node.id));
-    borrow_files(&mut turns).await?;
-    let leavers = leavers(&turns, &cluster, &rolling, screen).await?;
+    let (applied, text) = converge(&arguments, &mut rolling, screen).await?;
+    screen.answer(&applied, |_| text)
+}
 
-    let done = Box::pin(apply(
-        &arguments,
-        &cluster,
-        &turns,
-        &leavers,
-        &mut rolling,
-        screen,
-    ))
-    .await;
+/// Makes the machines match the file. Returns what it has done, also in words.
+pub(super) async fn converge(
+    arguments: &Arguments,
+    rolling: &mut Rolling,
+    screen: &mut Screen<'_>,
+) -> Result<(Applied, String), Failure> {
+    let mut file = ClusterFile::load(&arguments.file)?;
+    let (cluster, nodes, hosts) = look(&file, arguments, rolling, screen).await?;
+    let (servers, absent_servers) = servers::connect(&file, screen).await?;
+    let has_jobs = !file.jobs.is_empty();
+    let urls = file.machines.iter().zip(&nodes);
+    let urls = urls
+        .map(|(machine, node)| http_port::url(node, &machine.wanted.settings))
+        .collect();
+
+    let all = file.machines.drain(..).zip(nodes).zip(hosts);
+    let (present, absentees) = sort_out(all.collect(), rolling, screen).await?;
+    let mut catalog = Catalog::new()?;
+    let turns = turns::plan(present, has_jobs, &cluster, rolling, &mut catalog, screen).await?;
+    let mut access = None;
+    if has_jobs {
+        let token = http_port::token(&turns).await?;
+        access = Some(Access { urls, token });
+    }
+    let run = Run {
+        arguments,
+        leavers: turns::leavers(&turns, &absentees, &cluster, rolling, screen).await?,
+        cluster,
+        holders: Holders {
+            turns: &turns,
+            servers: &servers,
+            access,
+        },
+        absentees,
+        absent_servers,
+    };
+    let done = Box::pin(run.apply(rolling, screen)).await;
     machines::clean(turns.iter().map(|turn| &turn.host)).await;
     done
 }
 
-async fn apply(
+type Tried = Result<Host, Failure>;
+
+/// The members, and the node and machine of each entry of the file. Expired certificates are mended on the way.
+async fn look(
+    file: &ClusterFile,
     arguments: &Arguments,
-    cluster: &ListMembersResponse,
-    turns: &[Turn],
-    leavers: &[Leaver],
-    rolling: &mut Rolling,
+    rolling: &Rolling,
     screen: &mut Screen<'_>,
-) -> Result<Exit, Failure> {
-    let applied = Applied {
-        cluster: cluster.cluster.clone(),
-        dry_run: arguments.dry_run,
-        changes: changes(turns, leavers),
+) -> Result<(ListMembersResponse, Vec<Node>, Vec<Tried>), Failure> {
+    let Rolling {
+        members, inventory, ..
+    } = rolling;
+    let ask = async || {
+        let cluster = members.list().await?;
+        inventory.require_name(&cluster.cluster)?;
+        Ok::<_, Failure>((turns::nodes(file, &cluster, inventory).await?, cluster))
     };
-    let matches = format!(
-        "cluster {} matches {}\n",
-        cluster.cluster,
-        arguments.file.display()
-    );
-    for turn in turns.iter().filter(|turn| turn.is_down()) {
-        let trouble = if turn.host.found.is_running {
+    let mut answer = match ask().await {
+        Err(failure) if failure.exit != Exit::Forbidden || !inventory.has_ca() => {
+            return Err(failure);
+        }
+        answer => answer,
+    };
+    let all = || file.machines.iter().map(|it| (&it.site, it.ssh.as_str()));
+    let mut hosts = machines::try_each(all(), screen).await?;
+    let reached: Vec<_> = hosts.iter().flatten().collect();
+    let choices = (arguments.dry_run, arguments.yes);
+    if certificates::rescue(&reached, answer.is_err(), inventory, choices, screen).await? {
+        for node in &inventory.nodes {
+            // One that stays down is named in the plan.
+            let _ = members.wait_for_trust(&node.member()).await;
+        }
+        answer = ask().await;
+        hosts = machines::try_each(all(), screen).await?;
+    }
+    let (nodes, cluster) = answer?;
+    Ok((cluster, nodes, hosts))
+}
+
+/// A member that ssh does not reach must not keep a new key from the others.
+async fn sort_out(
+    all: Vec<((Machine, Node), Tried)>,
+    rolling: &Rolling,
+    screen: &mut Screen<'_>,
+) -> Result<(Vec<(Machine, Node, Host)>, Vec<Absentee>), Failure> {
+    let is_any_reached = all.iter().any(|(_, host)| host.is_ok());
+    let (mut needed, mut hosts, mut absentees) = (vec![], vec![], vec![]);
+    for ((machine, node), host) in all {
+        match host {
+            Err(failure)
+                if failure.exit == Exit::Unreachable && node.may_have_voted && is_any_reached =>
+            {
+                screen.warn(failure.message);
+                let is_working = rolling.members.works(&node.member()).await?;
+                absentees.push(Absentee { node, is_working });
+            }
+            host => {
+                needed.push((machine, node));
+                hosts.push(host);
+            }
+        }
+    }
+    let hosts = machines::require_all(hosts, screen)?;
+    let present = needed.into_iter().zip(hosts);
+    let present = present.map(|((machine, node), host)| (machine, node, host));
+    Ok((present.collect(), absentees))
+}
+
+/// One run of the command, once it has seen the machines.
+struct Run<'a> {
+    arguments: &'a Arguments,
+    cluster: ListMembersResponse,
+    holders: Holders<'a>,
+    leavers: Vec<Leaver>,
+    absentees: Vec<Absentee>,
+    absent_servers: Vec<String>,
+}
+
+impl Run<'_> {
+    async fn apply(
+        &self,
+        rolling: &mut Rolling,
+        screen: &mut Screen<'_>,
+    ) -> Result<(Applied, String), Failure> {
+        let Self {
+            arguments,
+            cluster,
+            holders,
+            leavers,
+            ..
+        } = self;
+        let turns = holders.turns;
+        warn_of_nodes_down(turns, screen);
+        let mut applied = Applied {
+            cluster: cluster.cluster.clone(),
+            dry_run: arguments.dry_run,
+            changes: changes(turns, leavers),
+            deliveries: holders
+                .plan(&rolling.inventory, arguments.overwrite, screen)
+                .await?,
+        };
+        let new_ca = self.plan_new_ca(rolling, screen)?;
+        let replaces_ca = new_ca.is_some();
+        applied.deliveries.extend(new_ca);
+        let mut text = format!(
+            "cluster {} matches {}\n",
+            cluster.cluster,
+            arguments.file.display()
+        );
+        if applied.changes.is_empty() && applied.deliveries.is_empty() {
+            if !arguments.dry_run {
+                self.remember(rolling)?;
+            }
+            self.require_all_reached("the others match the file")?;
+            return Ok((applied, format!("nothing to do: {text}")));
+        }
+
+        check::everywhere(turns, &rolling.inventory, screen).await?;
+        let size = turns.len() + self.absentees.len();
+        warn(turns, leavers, size, cluster, &rolling.members, screen).await?;
+        let plan = describe(&applied);
+        if let Some(refusal) = self.refusal() {
+            agree_on(&plan, true, screen)?;
+            return Err(refusal);
+        }
+        if arguments.dry_run {
+            return Ok((applied, format!("{plan}\ndry run: nothing was changed\n")));
+        }
+        agree_on(&plan, arguments.yes, screen)?;
+
+        holders.renew_nodes(&rolling.inventory).await?;
+        rolling.run(turns, leavers, screen).await?;
+        holders.serve(&rolling.inventory, screen).await?;
+        self.remember(rolling)?;
+        if replaces_ca {
+            match new_ca::replace(holders, &arguments.without, rolling, screen).await? {
+                None => {
+                    text += &format!(
+                        "It has a new CA. Keep a new copy of {}\n",
+                        rolling.inventory.directory.display()
+                    )
+                }
+                Some(waiting) if arguments.replace_ca => return Err(waiting),
+                Some(waiting) => screen.warn(waiting.message),
+            }
+        }
+        self.require_all_reached("the others have the change")?;
+        if turns.iter().any(Turn::is_upgrade) {
+            text += &describe_version(rolling.members.settled_version().await?.as_ref());
+        }
+        Ok((applied, text))
+    }
+
+    fn remember(&self, rolling: &mut Rolling) -> Result<(), Failure> {
+        rolling.inventory.cluster_file = Some(std::path::absolute(&self.arguments.file)?);
+        rolling.inventory.is_restoring = false;
+        rolling.remember(self.holders.turns)
+    }
+
+    fn absent(&self) -> Vec<&str> {
+        let nodes = self.absentees.iter().map(|it| it.node.site.as_str());
+        nodes
+            .chain(self.absent_servers.iter().map(String::as_str))
+            .collect()
+    }
+
+    fn require_all_reached(&self, others: &str) -> Result<(), Failure> {
+        let absent = self.absent();
+        if absent.is_empty() {
+            return Ok(());
+        }
+        let why = format!(
+            "ssh does not reach {}, where nothing was changed; {others}",
+            absent.join(", ")
+        );
+        Err(Failure::new(Exit::Unreachable, why).hint(
+            "apply the file again when it is back. If it is lost, put another machine in its place there",
+        ))
+    }
+
+    /// A replacement that has begun goes on without being asked for, whenever it can.
+    fn plan_new_ca(
+        &self,
+        rolling: &Rolling,
+        screen: &mut Screen<'_>,
+    ) -> Result<Option<Delivery>, Failure> {
+        let is_asked = self.arguments.replace_ca;
+        let refuse =
+            |why: String| Failure::new(Exit::Refused, format!("nothing was changed: {why}"));
+        let authority = match rolling.inventory.authority()? {
+            Some(authority) if is_asked || authority.is_being_replaced() => authority,
+            None if is_asked => {
+                let directory = rolling.inventory.directory.display();
+                return Err(refuse(format!("the CA's key is not in {directory}")));
+            }
+            _ => return Ok(None),
+        };
+        let mut missing = self.absent();
+        let down = self.holders.turns.iter().filter(|turn| turn.is_down());
+        missing.extend(down.map(|turn| turn.node.site.as_str()));
+        if !missing.is_empty() {
+            let why = format!(
+                "a new CA needs every machine, and must wait for {}",
+                missing.join(", ")
+            );
+            if is_asked {
+                return Err(refuse(why).hint("repair it, or take it out of the file"));
+            }
+            screen.warn(why);
+            return Ok(None);
+        }
+        let own = rolling
+            .members
+            .0
+            .cert
+            .as_deref()
+            .and_then(|file| Issued::load(file).ok());
+        Ok(Some(Delivery {
+            machine: "all".to_owned(),
+            diff: new_ca::plan(&authority, own.as_ref().map(|it| &it.identity)),
+        }))
+    }
+
+    fn refusal(&self) -> Option<Failure> {
+        let turns = self.holders.turns;
+        let refuse =
+            |why: String| Failure::new(Exit::Refused, format!("nothing was changed: {why}"));
+        let is_in_the_way =
+            |turn: &&Turn| !turn.change.overwrites.is_empty() && !self.arguments.overwrite;
+        if let Some(turn) = turns.iter().find(is_in_the_way) {
+            let why = format!(
+                "{} has edits by hand in {}",
+                turn.node.site,
+                turn.change.overwrites.join(", ")
+            );
+            return Some(refuse(why).hint("copy what you need into the cluster file (`quoratectl cluster export` prints it), then add --overwrite"));
+        }
+        let present = turns.iter().map(|turn| Vote {
+            site: turn.node.site.as_str(),
+            is_working: turn.is_working,
+            is_running: turn.host.found.is_running,
+            effect: turn.change.effect,
+        });
+        let absent = self.absentees.iter().map(|it| Vote {
+            site: it.node.site.as_str(),
+            is_working: it.is_working,
+            is_running: it.is_working,
+            effect: Effect::Keep,
+        });
+        let votes: Vec<_> = present.chain(absent).collect();
+        Some(
+            refuse(plan::risk(&votes)?).hint(
+                "repair the nodes that are down, or put other sites in their place in the file",
+            ),
+        )
+    }
+}
+
+fn warn_of_nodes_down(turns: &[Turn], screen: &mut Screen<'_>) {
+    for Turn { node, host, .. } in turns.iter().filter(|turn| turn.is_down()) {
+        let trouble = if host.found.is_running {
             "runs, but is cut off or has no majority"
         } else {
             "is stopped"
         };
-        screen.warn(format!(
-            "{}: node {} {trouble}",
-            turn.node.site, turn.node.id
-        ));
+        screen.warn(format!("{}: node {} {trouble}", node.site, node.id));
     }
-    if applied.changes.is_empty() {
-        if !arguments.dry_run {
-            rolling.remember(turns)?;
-        }
-        return screen.answer(&applied, |_| format!("nothing to do: {matches}"));
-    }
-
-    check_everywhere(turns, &cluster.cluster, screen).await?;
-    warn(turns, leavers, cluster, &rolling.members, screen).await?;
-    let plan = describe(&applied);
-    if let Some(refusal) = refusal(turns, arguments.overwrite) {
-        agree_on(&plan, true, screen)?;
-        return Err(refusal);
-    }
-    if arguments.dry_run {
-        return screen.answer(&applied, |_| {
-            format!("{plan}\ndry run: nothing was changed\n")
-        });
-    }
-    agree_on(&plan, arguments.yes, screen)?;
-
-    rolling.run(turns, leavers, screen).await?;
-    let mut version = String::new();
-    if turns.iter().any(Turn::is_upgrade) {
-        version = describe_version(rolling.members.settled_version().await?.as_ref());
-    }
-    screen.answer(&applied, |_| matches + &version)
-}
-
-/// Checks the new settings on each machine that changes, and names the mistakes of all.
-async fn check_everywhere(
-    turns: &[Turn],
-    cluster: &str,
-    screen: &mut Screen<'_>,
-) -> Result<(), Failure> {
-    let (mut sites, mut violations) = (vec![], vec![]);
-    for turn in turns
-        .iter()
-        .filter(|turn| turn.change.effect != Effect::Keep)
-    {
-        stage(turn, cluster, screen).await?;
-        if let Err(failure) = turn.host.step(&["check_files"]).await {
-            sites.push(turn.node.site.as_str());
-            violations.extend(failure.more.violations);
-        }
-    }
-    if sites.is_empty() {
-        return Ok(());
-    }
-    let message = format!(
-        "nothing was changed: the new settings fail their check on {}",
-        sites.join(", ")
-    );
-    let mut failure = Failure::new(Exit::Invalid, message);
-    failure.more.violations = violations;
-    Err(failure.hint("an absolute path names a file on the node, which the user quorate must be able to read; a relative one is copied from here"))
-}
-
-/// Sends programs and files to their stages.
-async fn stage(turn: &Turn, cluster: &str, screen: &mut Screen<'_>) -> Result<(), Failure> {
-    let Turn {
-        node,
-        host,
-        machine: Machine { wanted, .. },
-        ..
-    } = turn;
-    host.step(&["clean"]).await?;
-    if let Some(programs) = &turn.programs {
-        programs.stage(host, screen).await?;
-    }
-    screen.progress(&format!("{}: checking the settings", node.site))?;
-    let own = if node.may_have_voted {
-        host.found.settings.filter(Key::is_identity)
-    } else {
-        identity(cluster, node.id, node.site.as_str(), &node.address)
-    };
-    let settings = own.with(&wanted.settings);
-    let text = if settings == host.found.settings {
-        host.show("node.toml").await?
-    } else {
-        format!(
-            "# Written by `quoratectl cluster apply`. Make changes in cluster.toml.\n\n{}",
-            settings.text(&[])
-        )
-    };
-    host.clear(Stage::Files).await?;
-    host.send(Stage::Files, "node.toml", text.as_bytes())
-        .await?;
-    for file in &wanted.files {
-        host.send(Stage::Files, &file.name, file.content.as_slice())
-            .await?;
-        if file.key.last() == "program" {
-            host.step(&["make_executable", &file.name]).await?;
-        }
-    }
-    Ok(())
 }
 
 fn changes(turns: &[Turn], leavers: &[Leaver]) -> Vec<NodeChange> {
@@ -258,53 +426,32 @@ fn changes(turns: &[Turn], leavers: &[Leaver]) -> Vec<NodeChange> {
 
 /// Machines with the same change share a paragraph.
 fn describe(applied: &Applied) -> String {
-    let mut groups: Vec<(Vec<&str>, &Change)> = vec![];
-    for NodeChange { site, change, .. } in &applied.changes {
-        match groups.iter_mut().find(|(_, known)| *known == change) {
-            Some((sites, _)) => sites.push(site),
-            None => groups.push((vec![site], change)),
+    let of_nodes = applied
+        .changes
+        .iter()
+        .map(|it| (&it.site, it.change.effect.word(), &it.change.diff));
+    let others = applied
+        .deliveries
+        .iter()
+        .map(|it| (&it.machine, "no restart", &it.diff));
+    let mut groups: Vec<(Vec<&str>, &str, &Vec<String>)> = vec![];
+    for (machine, effect, diff) in of_nodes.chain(others) {
+        match groups.iter_mut().find(|it| (it.1, it.2) == (effect, diff)) {
+            Some((machines, ..)) => machines.push(machine),
+            None => groups.push((vec![machine], effect, diff)),
         }
     }
     let mut text = format!(
         "The plan for cluster {}, one node at a time and the leader last:\n",
         applied.cluster
     );
-    for (mut sites, change) in groups {
-        sites.sort_unstable();
+    for (mut machines, effect, diff) in groups {
+        machines.sort_unstable();
         text += &format!(
-            "\n{}: {}\n  {}\n",
-            sites.join(", "),
-            change.effect.word(),
-            change.diff.join("\n  ")
+            "\n{}: {effect}\n  {}\n",
+            machines.join(", "),
+            diff.join("\n  ")
         );
     }
     text
-}
-
-fn refusal(turns: &[Turn], may_overwrite: bool) -> Option<Failure> {
-    let refuse = |why: String| Failure::new(Exit::Refused, format!("nothing was changed: {why}"));
-    if let Some(turn) = turns
-        .iter()
-        .find(|turn| !turn.change.overwrites.is_empty() && !may_overwrite)
-    {
-        let why = format!(
-            "{} has edits by hand in {}",
-            turn.node.site,
-            turn.change.overwrites.join(", ")
-        );
-        return Some(refuse(why).hint("copy what you need into the cluster file (`quoratectl cluster export` prints it), then add --overwrite"));
-    }
-    let votes: Vec<_> = turns
-        .iter()
-        .map(|turn| Vote {
-            site: turn.node.site.as_str(),
-            is_working: turn.is_working,
-            is_running: turn.host.found.is_running,
-            effect: turn.change.effect,
-        })
-        .collect();
-    Some(
-        refuse(plan::risk(&votes)?)
-            .hint("repair the nodes that are down, or put other sites in their place in the file"),
-    )
 }

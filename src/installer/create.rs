@@ -425,6 +425,7 @@ impl Creation {
         screen.progress(
             "wrote cluster.toml: to change the cluster, edit it and run `quoratectl cluster apply`",
         )?;
+        self.inventory.cluster_file = Some(std::path::absolute(path)?);
         self.inventory.cluster_file_sum = Some(sums::of(text.as_bytes()));
         self.inventory.save()
     }
@@ -537,7 +538,7 @@ impl Creation {
             ));
             return Ok(());
         }
-        let mut files = self.inventory.certificates(node.id)?;
+        let mut files = self.inventory.certificates(node)?;
         files.extend(
             self.shared
                 .secrets()

@@ -1,4 +1,4 @@
-//! Reads and writes `cluster.toml`: the machines, their programs, and the sections of the node file.
+//! Reads and writes `cluster.toml`: the machines, their programs, the sections of the node file, and the servers with leases.
 
 use std::path::{Path, PathBuf};
 
@@ -28,6 +28,10 @@ const SECTIONS: [&str; 11] = [
 pub(super) struct ClusterFile {
     pub name: ClusterId,
     pub machines: Vec<Machine>,
+    /// The servers that run jobs under a lease, as ssh knows them.
+    pub jobs: Vec<String>,
+    /// Those that run a watchdog.
+    pub watchdogs: Vec<String>,
 }
 
 pub(super) struct Machine {
@@ -57,13 +61,14 @@ impl ClusterFile {
     fn parse(text: &str, directory: &Path) -> Result<Self, Problems> {
         let document = Document::parse(text, Some("provider"))?;
         let all = Settings::parse(text)?;
-        let (name, mut machines) = document.read(|file| {
+        let (name, mut machines, [jobs, watchdogs]) = document.read(|file| {
             let name = file.need("name").and_then(|value| value.parse());
             let programs = common_keys(file, directory);
             let machines = file.need("machine").and_then(|value| {
                 value.table(|table| machines(table, programs.as_ref(), directory))
             });
-            (name, machines.unwrap_or_default())
+            let servers = ["jobs", "watchdogs"].map(|key| servers(file, key));
+            (name, machines.unwrap_or_default(), servers)
         });
 
         let is_section = |key: &Key| SECTIONS.iter().any(|section| key.is_in(&[section]));
@@ -90,8 +95,25 @@ impl ClusterFile {
         }
         document.validated::<()>(Err(problems));
         let machines = machines.into_iter().map(|(_, machine)| machine).collect();
-        document.finish(name.map(|name| Self { name, machines }))
+        document.finish(name.map(|name| Self {
+            name,
+            machines,
+            jobs,
+            watchdogs,
+        }))
     }
+}
+
+fn servers(table: &Table<'_, '_>, key: &str) -> Vec<String> {
+    let items = table
+        .get(key)
+        .map(|list| list.items("a list of machines, as ssh takes them"));
+    let mut servers = vec![];
+    for item in items.unwrap_or_default() {
+        let server = item.read(|text| check_destination(text).map(|()| text.to_owned()));
+        servers.extend(server.filter(|it| !servers.contains(it)));
+    }
+    servers
 }
 
 /// How many segments of a path the settings have.

@@ -98,6 +98,13 @@ impl Stage {
 impl Host {
     /// Changes nothing.
     pub async fn connect(site: &Site, destination: &str) -> Result<Self, Failure> {
+        let mut host = Self::log_in(site, destination).await?;
+        host.found = host.inspect().await?;
+        Ok(host)
+    }
+
+    /// For a machine that need have no node.
+    pub async fn log_in(site: &Site, destination: &str) -> Result<Self, Failure> {
         check_destination(destination).map_err(usage)?;
         let ssh = Ssh::connect(destination).await.map_err(|why| {
             Failure::new(
@@ -106,14 +113,12 @@ impl Host {
             )
             .hint(format!("`ssh {destination} true` must work"))
         })?;
-        let mut host = Self {
+        Ok(Self {
             site: site.clone(),
             destination: destination.to_owned(),
             ssh,
             found: Found::default(),
-        };
-        host.found = host.inspect().await?;
-        Ok(host)
+        })
     }
 
     async fn inspect(&self) -> Result<Found, Failure> {
@@ -141,7 +146,7 @@ impl Host {
             .transpose()
             .map_err(unreadable)?;
         let ca = match &node {
-            Some((_, tls)) => self.text(&["show_path", &tls.ca.to_string_lossy()]).await?,
+            Some((_, tls)) => self.read(&tls.ca.to_string_lossy()).await?,
             None => String::new(),
         };
         Ok(Found {
@@ -170,7 +175,11 @@ impl Host {
 
     /// A plan may have waited a long time for its confirmation.
     pub async fn require_unchanged(&self) -> Result<(), Failure> {
-        let now = sums::parse(&self.text(&["file_sums"]).await?);
+        let mut now = sums::parse(&self.text(&["file_sums"]).await?);
+        // The same run may have renewed its certificate.
+        let tls = self.found.settings.within(&["tls"]);
+        let is_renewed = |path: &str| tls.0.values().any(|it| it.as_str() == Some(path));
+        now.retain(|path, _| !is_renewed(path) && !path.ends_with("/.written"));
         match now
             .iter()
             .find(|(path, sum)| self.found.sums.get(*path) != Some(sum))
@@ -218,6 +227,28 @@ impl Host {
     /// A file in [`ETC`]; empty if there is none.
     pub async fn show(&self, name: &str) -> Result<String, Failure> {
         self.text(&["show", name]).await
+    }
+
+    /// The files below a directory, relative to it.
+    pub async fn names_in(&self, directory: &str) -> Result<Vec<String>, Failure> {
+        let names = self.text(&["names_in", directory]).await?;
+        Ok(names.lines().map(str::to_owned).collect())
+    }
+
+    /// Any file; empty if there is none.
+    pub async fn read(&self, path: &str) -> Result<String, Failure> {
+        self.text(&["show_path", path]).await
+    }
+
+    /// Replaces files together, by their paths. Each keeps its owner and mode.
+    pub async fn put(&self, files: &[(&str, &str)]) -> Result<(), Failure> {
+        let mut take = vec!["take"];
+        for (path, text) in files {
+            let sum = sums::of(text.as_bytes());
+            self.run(&["offer", path, &sum], text.as_bytes()).await?;
+            take.push(path);
+        }
+        self.step(&take).await
     }
 
     /// Runs a step of the script, and returns what it printed.

@@ -52,6 +52,55 @@ all_sums() { sums_in "$etc" /usr/bin/quorated /usr/bin/quoratectl /usr/lib/quora
 
 show_path() { [ ! -e "$1" ] || cat "$1"; }
 show() { show_path "$etc/$1"; }
+names_in() { [ ! -d "$1" ] || find "$1/" -type f -printf '%P\n' -o -type l -printf '%P\n'; }
+
+# offer PATH SUM: receives a file beside the one that it replaces, with that one's owner and mode.
+offer() {
+    file=$(readlink -m "$1")
+    rm -f "$file.offered"
+    (set -C && cat > "$file.offered")
+    [ "$(sha256sum < "$file.offered" | cut -d' ' -f1)" = "$2" ] || { echo "$1 did not arrive whole" >&2; exit 1; }
+    if [ -e "$file" ]; then
+        chown --reference="$file" "$file.offered"
+        chmod --reference="$file" "$file.offered"
+    else
+        chmod 644 "$file.offered"
+    fi
+    sync "$file.offered"
+}
+
+# take PATH…: moves offered files into place together, such as a key and its certificate.
+take() {
+    for path; do
+        file=$(readlink -m "$path")
+        mv -f "$file.offered" "$file"
+    done
+    for path; do note_sum "${path#"$etc"/}" "$(sha256sum < "$path" | cut -d' ' -f1)"; done
+}
+
+# note_sum NAME SUM, if NAME is one of the files that were put into $etc.
+note_sum() {
+    [ -s "$sums" ] || return 0
+    awk -v name="$1" -v sum="$2" '$2 == name { $0 = sum "  " name } 1' "$sums" > "$sums.new"
+    mv -f "$sums.new" "$sums"
+}
+mark_edited() { for name; do note_sum "$name" "$(printf %064d 0)"; done; }
+
+# prepare_jobs DIRECTORY: the token is for the user who logs in, and for the web server's group.
+prepare_jobs() {
+    [ -d "$1" ] || install -d -m 755 "$1"
+    [ ! -e "$1/token" ] || return 0
+    install -m 640 -o "${SUDO_USER:-root}" /dev/null "$1/token"
+    chgrp www-data "$1/token" 2> /dev/null || true
+}
+
+# unreached CA URL…: prints the nodes that do not answer this machine.
+unreached() {
+    ca=$1
+    shift
+    command -v curl > /dev/null || return 0
+    for url; do curl --silent --noproxy '*' --max-time 5 --cacert "$ca" --output /dev/null "$url/livez" || echo "$url"; done
+}
 
 stage_of() { if [ "$1" = programs ]; then echo "$program_stage"; else echo "$file_stage"; fi; }
 clear_stage() {
@@ -86,10 +135,15 @@ check_as_node() (
     cd /
     pid=$(systemctl show --property MainPID --value quorated 2> /dev/null) || pid=0
     names=$(grep -o "_env *= *[\"'][A-Za-z0-9_]*" "$2" | sed "s/.*[\"']//")
+    set -f
     for name in $names CREDENTIALS_DIRECTORY; do
         if setting=$(grep -sz "^$name=" "/proc/$pid/environ" | tr -d '\0') && [ -n "$setting" ]; then export "${setting?}"; fi
     done
     set -- "$1" check-config --config "$2"
+    # Releases before 0.4.0 refuse this option.
+    if "$1" check-config --listen 127.0.0.1:0 --help > /dev/null 2>&1; then
+        for address in ${new_addresses:-}; do set -- "$@" --listen "$address"; done
+    fi
     # With this option, which 0.2.0 lacks, the check covers the programs that the node runs.
     if has_user && "$1" check-config --help | grep -q -- --user; then set -- "$@" --user quorate; fi
     # A new machine gets the user with its programs. Its files are checked again then.
@@ -144,8 +198,10 @@ differs() {
     rm -rf "$file_stage"
 }
 
-# Checks the staged files with the programs that will read them, and changes nothing.
+# check_files [ADDRESS…]: checks the staged files with the programs that will read them, and changes nothing. The node must be able to
+# listen at the addresses.
 check_files() {
+    new_addresses=$*
     ! has_user || chgrp -R quorate "$file_stage"
     chmod -R u+rwX,g+rX-w,o= "$file_stage"
     rm -rf "$preview"
@@ -173,15 +229,16 @@ list_files() {
     [ ! -e node.toml ] || echo node.toml
 }
 
-# place_files own|applied|edited: whether the files come from `cluster create`, a cluster file, or a person.
+# place_files own|applied: whether the files come from `cluster create` or a cluster file.
 place_files() {
+    # shellcheck disable=SC2119
     check_files
     cd "$file_stage"
     written=$({
         list_files | while read -r file; do [ ! -f "$file" ] || sha256sum -- "$file"; done
         show .written
     } | sort -s -u -k2)
-    if [ "$1" = edited ]; then : > .written; else printf '%s\n' "$written" > .written; fi
+    printf '%s\n' "$written" > .written
     [ "$1" != applied ] || : > .applied
     mkdir -p "$earlier"
     [ -e "$sums" ] || : > "$sums"
@@ -210,6 +267,16 @@ install_files() {
     keep_files
     restart_node
 }
+
+# restore REASON < BACKUP
+restore() {
+    backup=$(mktemp)
+    trap 'rm -f "$backup"' EXIT
+    cat > "$backup"
+    /usr/bin/quoratectl restore "$backup" --yes --reason="$1" > /dev/null
+}
+
+stop() { [ ! -e /usr/bin/quorated ] || systemctl stop quorated; }
 
 restart() {
     restart_node || { log >&2; exit 1; }
@@ -240,10 +307,10 @@ unpack() { tar -x -C "$file_stage" --no-same-owner; }
 
 # Ends a node whose place another one takes on the same machine. Nothing is deleted.
 set_aside() {
-    systemctl stop quorated
+    stop
     if [ -e "$data" ]; then mv -T "$data" "$(mktemp -d "$data.node-$1.XXXX")"; fi
-    install -d -o quorate -g quorate -m 700 "$data"
-    mv -f "$etc/node.toml" "$etc/node.toml.node-$1"
+    ! has_user || install -d -o quorate -g quorate -m 700 "$data"
+    [ ! -e "$etc/node.toml" ] || mv -f "$etc/node.toml" "$etc/node.toml.node-$1"
 }
 
 create_store() { /usr/bin/quorated init > /dev/null; }

@@ -3,6 +3,7 @@
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use toml::Value;
@@ -11,8 +12,9 @@ use super::host::Host;
 use quorate_base::problem;
 use quorate_base::secret::Secret;
 use quorate_base::settings::Document;
-use quorate_base::tls::pki::CA_DAYS;
+use quorate_base::tls::pki::{Authority, CA_DAYS, Pair};
 use quorate_base::tls::{Identity, Role, pem, pki};
+use quorate_base::url;
 use quorate_client::context::Context;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::files::{self, cannot, read_text};
@@ -20,8 +22,6 @@ use quorate_proto::v1;
 use quorate_rules::{ClusterId, NodeId, Site};
 
 const FILE: &str = "hosts.json";
-/// How long the certificates of nodes and of the first admin are valid.
-const DAYS: u32 = 365;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Inventory {
@@ -41,6 +41,15 @@ pub(super) struct Inventory {
     /// The sum of the cluster file that `cluster create` wrote last. It replaces no other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_file_sum: Option<String>,
+    /// The cluster file that was applied last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_file: Option<PathBuf>,
+    /// The highest id of the nodes that a restore has left behind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_lost_id: Option<NodeId>,
+    /// Whether a restore has its first node, and not yet the others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restoring: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -56,6 +65,11 @@ pub(super) struct Node {
 }
 
 impl Node {
+    /// Its address without the port, which its certificate names for clients of its HTTP port.
+    pub fn host(&self) -> String {
+        url::target(&self.address, None).map_or_else(|_| self.address.clone(), |it| it.host)
+    }
+
     pub fn member(&self) -> v1::Member {
         v1::Member {
             id: self.id,
@@ -92,6 +106,9 @@ impl Inventory {
             nodes: vec![],
             replacement: None,
             cluster_file_sum: None,
+            cluster_file: None,
+            last_lost_id: None,
+            is_restoring: false,
             ca: None,
         }
     }
@@ -145,6 +162,17 @@ impl Inventory {
         self.directory.join("ca.key").exists()
     }
 
+    /// `None` on a machine without the CA's key.
+    pub fn authority(&self) -> Result<Option<Authority>, Failure> {
+        let load = || Authority::load(&self.directory);
+        Ok(self.has_ca().then(load).transpose()?)
+    }
+
+    /// The certificates of the CAs that the context trusts, PEM.
+    pub fn trusted(&self) -> String {
+        pem::read(self.ca.as_ref().unwrap_or(&self.directory.join("ca.crt"))).unwrap_or_default()
+    }
+
     /// Whether this machine keeps an inventory at all.
     pub fn is_kept(&self) -> bool {
         self.has_ca() || self.directory.join(FILE).exists()
@@ -171,6 +199,7 @@ impl Inventory {
         let last = known
             .map(|node| node.id)
             .chain(cluster.members.iter().map(|member| member.id))
+            .chain(self.last_lost_id)
             .max()
             .unwrap_or(0);
         (last + 1..NodeId::MAX).filter(|id| !self.directory.join(format!("node-{id}.crt")).exists())
@@ -201,27 +230,29 @@ impl Inventory {
             role: Role::Admin,
             name: self.person.clone(),
         };
-        self.issue(&format!("admin-{}", self.person), &admin)
+        Authority::load(&self.directory)?.current(&admin, &[])?;
+        Ok(())
     }
 
     /// The CA's certificate, and the node's own with its key, by the names that they have on the node.
-    pub fn certificates(&self, id: NodeId) -> Result<Vec<(String, Secret)>, Failure> {
-        let cluster = self.cluster.clone();
-        self.issue(&format!("node-{id}"), &Identity::Node { cluster, id })?;
-        let read = |name: String| Ok((name.clone(), read_text(&self.directory.join(name))?.into()));
-        let names = [
-            "ca.crt".to_owned(),
-            format!("node-{id}.crt"),
-            format!("node-{id}.key"),
-        ];
-        names.into_iter().map(read).collect()
+    pub fn certificates(&self, node: &Node) -> Result<Vec<(String, Secret)>, Failure> {
+        let authority = Authority::load(&self.directory)?;
+        let pair = authority.current(&self.identity(node), &[node.host()])?;
+        Ok(node_files(&authority, node, pair))
     }
 
-    fn issue(&self, stem: &str, identity: &Identity) -> Result<(), Failure> {
-        if self.lacks(stem) {
-            pki::issue(&self.directory, identity, &[], DAYS)?;
+    /// As [`Self::certificates`], for a check: these end soon, and leave the id unused.
+    pub fn trial_certificates(&self, node: &Node) -> Result<Vec<(String, Secret)>, Failure> {
+        let authority = Authority::load(&self.directory)?;
+        let pair = authority.sign(&self.identity(node), &[], Duration::from_mins(10))?;
+        Ok(node_files(&authority, node, pair))
+    }
+
+    fn identity(&self, node: &Node) -> Identity {
+        Identity::Node {
+            cluster: self.cluster.clone(),
+            id: node.id,
         }
-        Ok(())
     }
 
     /// Whether a certificate must still be made. Removes what an attempt that was killed has left of it.
@@ -245,8 +276,7 @@ impl Inventory {
             }
             return Ok(None);
         };
-        let ours = pem::read(self.ca.as_ref().unwrap_or(&self.directory.join("ca.crt")))
-            .unwrap_or_default();
+        let ours = self.trusted();
         let [ours, theirs] =
             [&ours, &host.found.ca].map(|text| pem::certificates(text).unwrap_or_default());
         if !ours.iter().any(|ca| theirs.contains(ca)) {
@@ -298,4 +328,12 @@ impl Inventory {
         };
         files::replace(file, &text)
     }
+}
+
+fn node_files(authority: &Authority, node: &Node, pair: Pair) -> Vec<(String, Secret)> {
+    vec![
+        ("ca.crt".to_owned(), authority.trusted().into()),
+        (format!("node-{}.crt", node.id), pair.certificate.into()),
+        (format!("node-{}.key", node.id), pair.key),
+    ]
 }

@@ -7,21 +7,30 @@
 //! * A working member is restarted only while all others work ([`members::Members::require_others`]).
 
 mod apply;
+mod certificates;
+mod check;
 mod create;
 mod destroy;
 mod export;
 mod file;
 mod host;
+mod http_port;
 mod inventory;
+mod keyring;
 mod machines;
 mod members;
+mod new_ca;
 mod plan;
 mod ports;
 mod programs;
 pub mod reach;
 mod release;
+mod remains;
 mod replace;
+mod restore;
+mod rewrite;
 mod rolling;
+mod servers;
 mod settings;
 pub mod setup;
 mod ssh;
@@ -49,7 +58,7 @@ use quorate_rules::{Site, printable_lines};
 pub enum Command {
     /// Sets up a cluster on three or five machines. Repeat it after a failure
     Create(create::Arguments),
-    /// Makes the machines match cluster.toml: settings, secrets, members and programs
+    /// Makes the machines match cluster.toml: settings, secrets, certificates, members and programs
     Apply(apply::Arguments),
     /// Prints the cluster.toml of a cluster that exists
     Export(export::Arguments),
@@ -59,6 +68,8 @@ pub enum Command {
     Version(version::Arguments),
     /// Puts a new node in the place of a lost one
     Replace(replace::Arguments),
+    /// Sets the cluster up again after its majority was lost, on new machines or the old ones
+    Restore(restore::Arguments),
     /// Removes the cluster from its machines. DNS stays as it is
     Destroy(destroy::Arguments),
 }
@@ -70,12 +81,13 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     match command {
         Command::Create(arguments) => create::run(arguments, &connection, screen).await,
-        Command::Apply(arguments) => apply::run(arguments, &connection, screen).await,
+        Command::Apply(arguments) => Box::pin(apply::run(arguments, &connection, screen)).await,
         Command::Export(arguments) => export::run(arguments, &connection, screen).await,
         Command::Destroy(arguments) => destroy::run(arguments, &connection, screen).await,
         Command::Upgrade(arguments) => upgrade::run(arguments, &connection, screen).await,
         Command::Version(arguments) => version::run(arguments, &connection, screen).await,
         Command::Replace(arguments) => replace::run(arguments, &connection, screen).await,
+        Command::Restore(arguments) => Box::pin(restore::run(arguments, &connection, screen)).await,
     }
 }
 

@@ -6,6 +6,7 @@ use super::inventory::{Inventory, Node};
 use quorate_client::failure::{Failure, usage};
 use quorate_client::output::{Output, Screen};
 use quorate_proto::v1::{ListMembersResponse, MemberStatus};
+use quorate_rules::Site;
 
 pub(super) fn node_of(member: &MemberStatus, ssh: &str) -> Result<Node, Failure> {
     Ok(Node {
@@ -50,12 +51,27 @@ pub(super) fn of_members(
     cluster.members.iter().map(node).collect()
 }
 
-/// One machine after the other, because ssh may ask questions. All that fail are named.
-pub(super) async fn connect(nodes: &[Node], screen: &mut Screen<'_>) -> Result<Vec<Host>, Failure> {
+/// One machine after the other, because ssh may ask questions.
+pub(super) async fn try_each<'m>(
+    machines: impl IntoIterator<Item = (&'m Site, &'m str)>,
+    screen: &mut Screen<'_>,
+) -> Result<Vec<Result<Host, Failure>>, Failure> {
+    let mut hosts = vec![];
+    for (site, ssh) in machines {
+        screen.progress(&format!("{site}: looking at {ssh}"))?;
+        hosts.push(Host::connect(site, ssh).await);
+    }
+    Ok(hosts)
+}
+
+/// Names all that fail.
+pub(super) fn require_all(
+    tried: Vec<Result<Host, Failure>>,
+    screen: &mut Screen<'_>,
+) -> Result<Vec<Host>, Failure> {
     let (mut hosts, mut last) = (vec![], None::<Failure>);
-    for node in nodes {
-        screen.progress(&format!("{}: looking at {}", node.site, node.ssh))?;
-        match Host::connect(&node.site, &node.ssh).await {
+    for host in tried {
+        match host {
             Ok(host) => hosts.push(host),
             Err(failure) => {
                 if let Some(earlier) = last
@@ -68,6 +84,11 @@ pub(super) async fn connect(nodes: &[Node], screen: &mut Screen<'_>) -> Result<V
         }
     }
     last.map_or(Ok(hosts), Err)
+}
+
+pub(super) async fn connect(nodes: &[Node], screen: &mut Screen<'_>) -> Result<Vec<Host>, Failure> {
+    let machines = nodes.iter().map(|node| (&node.site, node.ssh.as_str()));
+    require_all(try_each(machines, screen).await?, screen)
 }
 
 /// Removes what waits in the stages, because it has secrets. The next run does so too.

@@ -39,10 +39,16 @@ pub(super) struct Survey {
 }
 
 impl Survey {
+    pub fn answers(&self) -> impl Iterator<Item = &ListMembersResponse> {
+        self.answers.iter().map(|(_, answer)| answer)
+    }
+
     /// The members as the most advanced node knows them. A lost one may have returned, and know an older list.
     pub async fn members(&self) -> Result<ListMembersResponse, Failure> {
-        let answers = self.answers.iter().map(|(_, answer)| answer);
-        match answers.max_by_key(|answer| (answer.applied_index, answer.term)) {
+        match self
+            .answers()
+            .max_by_key(|answer| (answer.applied_index, answer.term))
+        {
             Some(answer) => Ok(answer.clone()),
             // This says why nobody answers.
             None => {
@@ -162,8 +168,12 @@ impl Members {
             "{}: waiting until node {} has caught up",
             member.site, member.id
         ))?;
-        let Err(why) = self.check_until(member, RETURN).await else {
-            return Ok(());
+        let why = tokio::select! {
+            checked = self.check_until(member, RETURN) => match checked {
+                Ok(()) => return Ok(()),
+                Err(why) => why,
+            },
+            () = stays_down(host) => stopped("it ends as soon as it is started"),
         };
         let mut failure = stopped(format!(
             "{}: node {} does not work: {}",
@@ -171,6 +181,26 @@ impl Members {
         ));
         failure.more.attempts = why.more.attempts;
         Err(host.with_lines(failure, &host.text(&["log"]).await.unwrap_or_default()))
+    }
+
+    /// Waits until the node works with certificates that it has just got. Until then it may refuse ours, or we its own.
+    pub async fn wait_for_trust(&self, member: &Member) -> Result<(), Failure> {
+        let give_up_at = Instant::now() + SETTLE * 2;
+        loop {
+            match self.check(member).await {
+                Ok(()) => return Ok(()),
+                Err(_) if Instant::now() < give_up_at => sleep(PAUSE).await,
+                Err(why) => {
+                    let Member { id, site, .. } = member;
+                    let mut failure = stopped(format!(
+                        "{site}: node {id} does not work with its new certificates: {}",
+                        why.message
+                    ));
+                    failure.more.attempts = why.more.attempts;
+                    return Err(failure);
+                }
+            }
+        }
     }
 
     /// Gives the nodes a moment to learn that a new member has caught up, so that `member list` says so at each.
@@ -320,5 +350,15 @@ impl Members {
         );
         Err(Failure::new(Exit::Refused, why)
             .hint("start that node, or put another in its place with `quoratectl cluster replace LOST SITE=SSH`"))
+    }
+}
+
+/// Returns once systemd has had no running node for some seconds.
+async fn stays_down(host: &Host) {
+    let mut misses = 0;
+    while misses < 3 {
+        sleep(Duration::from_secs(2)).await;
+        let is_alive = host.step(&["is_alive"]).await.is_ok();
+        misses = if is_alive { 0 } else { misses + 1 };
     }
 }

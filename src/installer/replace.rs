@@ -7,12 +7,12 @@ use serde::Serialize;
 use tokio::io::empty;
 use toml::Value;
 
-use super::host::{Host, Stage};
+use super::host::{ETC, Host, Stage};
 use super::inventory::{Inventory, Node};
 use super::members::Members;
 use super::programs::{Catalog, ProgramOptions};
 use super::ssh::Ssh;
-use super::{AtSite, agree_on, ports, require_distinct, stopped};
+use super::{AtSite, agree_on, ports, require_distinct, rewrite, stopped};
 use crate::setup::node_file;
 use quorate_base::problem::Path;
 use quorate_base::settings::Document;
@@ -156,7 +156,7 @@ pub(super) async fn run(
         .ok_or_else(|| stopped("no node that is left can be reached over ssh"))?;
     members.check(&model.member()).await.map_err(|failure| {
         failure.hint(
-            "a node can be replaced while a majority works; for more than that, see recovery.md",
+            "a node can be replaced while a majority works; for more than that, use `quoratectl cluster restore`",
         )
     })?;
 
@@ -230,12 +230,7 @@ pub(super) async fn run(
     Members(Context { nodes, ..members.0 })
         .let_all_know(new.id)
         .await?;
-    if (&old.site, &old.ssh, &old.address) != (&new.site, &new.ssh, &new.address) {
-        screen.progress(&format!(
-            "if you keep a cluster.toml, put the new machine in the place of [machine.{}] there",
-            old.site
-        ))?;
-    }
+    rewrite::follow_replacement(&old, &new, &inventory, screen)?;
     screen.answer(
         &Replaced {
             old_id: Some(old.id),
@@ -301,20 +296,27 @@ async fn copy_settings(
 ) -> Result<(), Failure> {
     let ((model, model_host), (new, host)) = (from, to);
     let text = for_another_node(&model_host.show("node.toml").await?, model.id, new)?;
-    let mut files = inventory.certificates(new.id)?;
+    let mut files = inventory.certificates(new)?;
     files.push(("node.toml".to_owned(), text.into()));
 
     let packed = model_host.run(&["pack"], empty()).await?;
     host.clear(Stage::Files).await?;
     host.run(&["unpack"], packed.as_slice()).await?;
     host.send_files(&files).await?;
-    // Files that a person has edited stay so on the new node.
-    let owner = match (model_host.found.is_unedited, model_host.found.is_applied) {
-        (true, true) => "applied",
-        (true, false) => "own",
-        (false, _) => "edited",
-    };
-    host.step(&["install_files", owner]).await
+    let found = &model_host.found;
+    let owner = if found.is_applied { "applied" } else { "own" };
+    host.step(&["install_files", owner]).await?;
+
+    // The settings and secrets that a person has edited stay so on the new node.
+    let named = found
+        .settings
+        .files()
+        .filter_map(|(_, path)| path.strip_prefix(ETC)?.strip_prefix('/'));
+    let edited = named
+        .chain(["node.toml"])
+        .filter(|name| found.was_edited(name));
+    let step: Vec<_> = ["mark_edited"].into_iter().chain(edited).collect();
+    host.step(&step).await
 }
 
 /// The file of node `model` with the identity of another. Its comments and all else stay.

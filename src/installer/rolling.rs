@@ -37,6 +37,22 @@ impl Turn {
     pub fn is_upgrade(&self) -> bool {
         self.node.may_have_voted && self.programs.is_some()
     }
+
+    /// Ends the node that the machine has, and moves its store away.
+    pub async fn set_aside(&self) -> Result<(), Failure> {
+        let found = &self.host.found;
+        if found.node.is_none() && !found.has_store {
+            return Ok(());
+        }
+        let id = found.node.as_ref().map_or(0, |node| node.id);
+        self.host.step(&["set_aside", &id.to_string()]).await
+    }
+}
+
+/// A member whose machine ssh does not reach. It stays as it is.
+pub(super) struct Absentee {
+    pub node: Node,
+    pub is_working: bool,
 }
 
 /// A node that the cluster file no longer has.
@@ -241,31 +257,28 @@ impl Rolling {
         Ok(refusals)
     }
 
+    /// Gives a new node all that it needs to start.
+    pub async fn install(&self, turn: &Turn, screen: &mut Screen<'_>) -> Result<(), Failure> {
+        let Turn { node, host, .. } = turn;
+        if turn.programs.is_some() {
+            host.install_programs(screen).await?;
+        }
+        screen.progress(&format!("{}: starting node {}", node.site, node.id))?;
+        host.send_files(&self.inventory.certificates(node)?).await?;
+        host.step(&["install_files", "applied"]).await?;
+        host.step(&["create_store"]).await
+    }
+
     /// Starts all new nodes and checks their ports. Only then does each get its vote.
     async fn add(&mut self, turns: &[Turn], screen: &mut Screen<'_>) -> Result<(), Failure> {
         let new: Vec<_> = turns
             .iter()
             .filter(|turn| turn.change.effect == Effect::Add)
             .collect();
-        for Turn {
-            node,
-            host,
-            programs,
-            ..
-        } in &new
-        {
-            if let Some(earlier) = &host.found.node {
-                host.step(&["set_aside", &earlier.id.to_string()]).await?;
-            }
-            if programs.is_some() {
-                host.install_programs(screen).await?;
-            }
-            screen.progress(&format!("{}: starting node {}", node.site, node.id))?;
-            host.send_files(&self.inventory.certificates(node.id)?)
-                .await?;
-            host.step(&["install_files", "applied"]).await?;
-            host.step(&["create_store"]).await?;
-            host.step(&["start"]).await?;
+        for turn in &new {
+            turn.set_aside().await?;
+            self.install(turn, screen).await?;
+            turn.host.step(&["start"]).await?;
         }
         if !new.is_empty() {
             let running = turns

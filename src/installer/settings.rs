@@ -136,6 +136,14 @@ impl Settings {
         self
     }
 
+    pub fn text_of(&self, key: &[&str]) -> Option<&str> {
+        self.0.get(&Key::new(key))?.as_str().map(str::trim)
+    }
+
+    pub fn set(&mut self, key: &[&str], text: &str) {
+        self.0.insert(Key::new(key), text.into());
+    }
+
     pub fn has(&self, table: &[&str]) -> bool {
         self.0.keys().any(|key| key.is_in(table))
     }

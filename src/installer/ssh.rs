@@ -15,6 +15,9 @@ use quorate_rules::excerpt;
 /// What the first command prints before the user's id. A login script may print more.
 const GREETING: &str = "quorate-user";
 
+/// Frames what a command prints, because the scripts of a login may print before it and after it.
+const FRAME: (&str, &str) = ("[quorate-begin]", "[quorate-end]");
+
 pub(super) struct Ssh {
     destination: String,
     is_root: bool,
@@ -51,15 +54,12 @@ impl Ssh {
         .spawn()
         .map_err(not_started)?;
 
-        let mut lines = BufReader::new(master.stdout.take().ok_or("ssh has no output")?).lines();
-        while lines
-            .next_line()
-            .await
-            .ok()
-            .flatten()
-            .is_some_and(|line| !line.ends_with(GREETING))
+        let output = master.stdout.take().ok_or("ssh has no output")?;
+        let mut lines = BufReader::new(output).split(b'\n');
+        while let Ok(Some(line)) = lines.next_segment().await
+            && !line.ends_with(GREETING.as_bytes())
         {}
-        let Ok(Some(user)) = lines.next_line().await else {
+        let Ok(Some(user)) = lines.next_segment().await else {
             let mut complaint = String::new();
             if let Some(stderr) = &mut master.stderr {
                 let _ = stderr.read_to_string(&mut complaint).await;
@@ -68,7 +68,7 @@ impl Ssh {
         };
         Ok(Self {
             destination: destination.to_owned(),
-            is_root: user.trim() == "0",
+            is_root: user.trim_ascii() == b"0",
             _master: master,
             socket,
             _directory: directory,
@@ -97,7 +97,9 @@ impl Ssh {
         mut input: impl AsyncRead + Unpin,
     ) -> Result<Vec<u8>, Error> {
         let sudo: &[&str] = if self.is_root { &[] } else { &["sudo", "-n"] };
-        let command: Vec<_> = sudo.iter().chain(words).map(|word| quoted(word)).collect();
+        let framing = format!("printf %s '{}'; \"$@\" && printf %s '{}'", FRAME.0, FRAME.1);
+        let command = [sudo, &["sh", "-c", &framing, "sh"], words].concat();
+        let command: Vec<_> = command.into_iter().map(quoted).collect();
         let mut child = ssh(["-o", "ControlMaster=no", "-S"])
             .arg(&self.socket)
             .args(["--", &self.destination, &command.join(" ")])
@@ -118,9 +120,17 @@ impl Ssh {
                 complaint => complaint.to_owned(),
             });
         }
-        sent.map(|()| output.stdout)
-            .map_err(|error| error.to_string())
+        sent.map_err(|error| error.to_string())?;
+        let printed = within_frame(&output.stdout).ok_or("the login has not run the command")?;
+        Ok(printed.to_vec())
     }
+}
+
+fn within_frame(output: &[u8]) -> Option<&[u8]> {
+    let (begin, end) = (FRAME.0.as_bytes(), FRAME.1.as_bytes());
+    let first = output.windows(begin.len()).position(|it| it == begin)?;
+    let rest = &output[first + begin.len()..];
+    Some(&rest[..rest.windows(end.len()).rposition(|it| it == end)?])
 }
 
 /// Refuses what ssh would take for an option, or for a host name with a colon in it.
@@ -177,6 +187,13 @@ mod tests {
             assert_eq!(check_destination(&url), Ok(()));
         }
         assert_eq!(check_destination("root@2001:db8::22"), Ok(()));
+    }
+
+    #[test]
+    fn what_a_login_prints_is_left_out() {
+        let output = b"Bienvenue \xe0 Paris\n[quorate-begin]id = 1\n[quorate-end]bye\n";
+        assert_eq!(within_frame(output), Some(&b"id = 1\n"[..]));
+        assert_eq!(within_frame(b"This account is not available.\n"), None);
     }
 
     #[test]

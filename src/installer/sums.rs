@@ -21,7 +21,7 @@ pub(super) fn parse(list: &str) -> Sums {
 }
 
 pub(super) fn of(content: &[u8]) -> String {
-    hex(&Sha256::digest(content))
+    hex::encode(Sha256::digest(content))
 }
 
 pub(super) fn of_file(path: &Path) -> Result<String, Failure> {
@@ -29,16 +29,10 @@ pub(super) fn of_file(path: &Path) -> Result<String, Failure> {
         let (mut file, mut sum, mut buffer) = (File::open(path)?, Sha256::new(), vec![0; 1 << 16]);
         loop {
             match file.read(&mut buffer)? {
-                0 => return Ok(hex(&sum.finalize())),
+                0 => return Ok(hex::encode(sum.finalize())),
                 length => sum.update(&buffer[..length]),
             }
         }
     };
     read().map_err(|error| cannot("read", path, error))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes
-        .iter()
-        .fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
 }

@@ -8,11 +8,11 @@ use super::host::{DATA, ETC, Host};
 use super::inventory::{Inventory, Node};
 use super::plan::{Change, Effect};
 use super::programs::{Catalog, Source};
-use super::rolling::{Leaver, Rolling, Turn};
+use super::rolling::{Absentee, Leaver, Rolling, Turn};
 use super::settings::Key;
 use super::ssh::Ssh;
 use super::wanted::CopiedFile;
-use super::{machines, require_distinct};
+use super::{http_port, machines, require_distinct};
 use crate::setup::node_file::with_port;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::Screen;
@@ -66,7 +66,28 @@ pub(super) async fn nodes(
     Ok(nodes)
 }
 
-pub(super) async fn turn(
+/// What each machine lacks, the leader last.
+pub(super) async fn plan(
+    mut machines: Vec<(Machine, Node, Host)>,
+    has_jobs: bool,
+    cluster: &ListMembersResponse,
+    rolling: &Rolling,
+    catalog: &mut Catalog,
+    screen: &mut Screen<'_>,
+) -> Result<Vec<Turn>, Failure> {
+    http_port::complete(&mut machines, has_jobs).await?;
+    let mut turns = vec![];
+    for (machine, node, host) in machines {
+        let mut turn = turn(machine, node, host, cluster, rolling).await?;
+        choose_programs(&mut turn, catalog, screen).await?;
+        turns.push(turn);
+    }
+    turns.sort_by_key(|turn| cluster.leader == Some(turn.node.id));
+    borrow_files(&mut turns).await?;
+    Ok(turns)
+}
+
+async fn turn(
     machine: Machine,
     node: Node,
     host: Host,
@@ -74,7 +95,13 @@ pub(super) async fn turn(
     rolling: &Rolling,
 ) -> Result<Turn, Failure> {
     let member = |id| cluster.members.iter().find(|it| it.id == id);
-    let on_host = rolling.inventory.node_on(&host)?;
+    // A cluster without members is being restored, and a store is worth having even without its settings.
+    let is_bare_disk = cluster.members.is_empty() && host.found.node.is_none();
+    let on_host = if is_bare_disk {
+        None
+    } else {
+        rolling.inventory.node_on(&host)?
+    };
     let is_voter = member(node.id).is_some_and(|it| it.role() == MemberRole::Voter);
     let (mut change, mut is_working) = (Change::default(), false);
     if node.may_have_voted {
@@ -140,7 +167,7 @@ pub(super) async fn turn(
     })
 }
 
-pub(super) async fn choose_programs(
+async fn choose_programs(
     turn: &mut Turn,
     catalog: &mut Catalog,
     screen: &mut Screen<'_>,
@@ -166,57 +193,55 @@ pub(super) async fn choose_programs(
     Ok(())
 }
 
-/// A new machine gets the files in [`ETC`] that its settings share with a member's. They only pass through this machine's memory.
-pub(super) async fn borrow_files(turns: &mut [Turn]) -> Result<(), Failure> {
-    let (members, new): (Vec<_>, Vec<_>) =
-        turns.iter_mut().partition(|turn| turn.node.may_have_voted);
-    for turn in new {
-        let wanted = &mut turn.machine.wanted;
-        for (key, path) in wanted.settings.files() {
-            let Some(name) = path.strip_prefix(&format!("{ETC}/")) else {
-                continue;
-            };
-            let is_own = turn.host.found.sum_of(name).is_some() && turn.host.found.node.is_none();
-            if is_own || wanted.files.iter().any(|file| file.name == name) {
-                continue;
-            }
-            let lender = members.iter().find(|member| {
-                let found = &member.host.found;
-                let is_its_key = found
-                    .settings
-                    .0
-                    .get(&Key::new(&["tls", "key"]))
-                    .and_then(toml::Value::as_str)
-                    == Some(path);
-                found.sum_of(name).is_some()
-                    && !is_its_key
-                    && member
-                        .machine
-                        .wanted
-                        .settings
-                        .files()
-                        .any(|it| it == (key, path))
-            });
-            if let Some(lender) = lender {
-                let content = lender.host.run(&["show", name], empty()).await?;
-                wanted.files.push(CopiedFile {
+/// A new machine gets the files in [`ETC`] that its settings share with another node's. They only pass through this machine's memory.
+async fn borrow_files(turns: &mut [Turn]) -> Result<(), Failure> {
+    for new in 0..turns.len() {
+        let turn = &turns[new];
+        let mut borrowed = vec![];
+        for (key, path) in turn.machine.wanted.settings.files() {
+            if let Some(name) = path.strip_prefix(&format!("{ETC}/"))
+                && let Some(lender) = lender(turns, turn, key, name)
+            {
+                let file = CopiedFile {
                     key: key.clone(),
                     name: name.to_owned(),
-                    content,
-                });
-                turn.change.note(
-                    Effect::Add,
-                    format!("+ {path}, copied from {}", lender.node.site),
-                );
+                    content: lender.host.run(&["show", name], empty()).await?,
+                };
+                borrowed.push((file, format!("+ {path}, copied from {}", lender.node.site)));
             }
+        }
+        for (file, line) in borrowed {
+            turns[new].machine.wanted.files.push(file);
+            turns[new].change.note(Effect::Add, line);
         }
     }
     Ok(())
 }
 
+/// Who has a file that a new machine needs. A member's is better than one that an earlier node has left.
+fn lender<'t>(turns: &'t [Turn], new: &Turn, key: &Key, name: &str) -> Option<&'t Turn> {
+    let is_copied = new.machine.wanted.files.iter().any(|it| it.name == name);
+    let is_there = new.host.found.sum_of(name).is_some();
+    if new.node.may_have_voted || is_copied || is_there && new.host.found.node.is_none() {
+        return None;
+    }
+    let path = format!("{ETC}/{name}");
+    let has_it = |other: &&Turn| {
+        let found = &other.host.found;
+        let is_its_key = found.settings.text_of(&["tls", "key"]) == Some(&path);
+        found.sum_of(name).is_some()
+            && !is_its_key
+            && other.machine.wanted.settings.text_of(&key.words()) == Some(&path)
+    };
+    let lenders = turns.iter().filter(has_it);
+    let lender = lenders.max_by_key(|other| other.node.may_have_voted)?;
+    (lender.node.may_have_voted || !is_there).then_some(lender)
+}
+
 /// The members that the file lacks, those that are down first. Also those that an interrupted run has removed and not stopped.
 pub(super) async fn leavers(
     turns: &[Turn],
+    absentees: &[Absentee],
     cluster: &ListMembersResponse,
     rolling: &Rolling,
     screen: &mut Screen<'_>,
@@ -233,6 +258,7 @@ pub(super) async fn leavers(
         nodes.push(machines::node_of(member, "")?);
     }
     nodes.retain(|node| turns.iter().all(|turn| turn.node.id != node.id));
+    nodes.retain(|node| absentees.iter().all(|it| it.node.id != node.id));
     let working = join_all(
         nodes
             .iter()

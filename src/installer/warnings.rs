@@ -1,5 +1,6 @@
 //! What the plan of `cluster apply` can take from services, jobs and databases.
 
+use super::http_port;
 use super::members::Members;
 use super::plan::{self, Effect};
 use super::rolling::{Leaver, Turn};
@@ -8,9 +9,11 @@ use quorate_client::lease_holders::Databases;
 use quorate_client::output::Screen;
 use quorate_proto::v1::ListMembersResponse;
 
+/// `size`: how many machines the file has.
 pub(super) async fn warn(
     turns: &[Turn],
     leavers: &[Leaver],
+    size: usize,
     cluster: &ListMembersResponse,
     members: &Members,
     screen: &mut Screen<'_>,
@@ -32,6 +35,7 @@ pub(super) async fn warn(
             ));
         }
     }
+    warnings.extend(turns.iter().filter_map(http_port::warning));
     let databases = Databases::ask(&members.session()?).await;
     let has = |effect| turns.iter().any(|turn| turn.change.effect == effect);
     if has(Effect::Restart) {
@@ -65,11 +69,10 @@ pub(super) async fn warn(
                 .unwrap_or(jobs),
         );
     }
-    if turns.len().is_multiple_of(2) && (has(Effect::Add) || !leavers.is_empty()) {
+    if size.is_multiple_of(2) && (has(Effect::Add) || !leavers.is_empty()) {
         warnings.push(format!(
-            "{} nodes survive no more losses than {}",
-            turns.len(),
-            turns.len() - 1
+            "{size} nodes survive no more losses than {}",
+            size - 1
         ));
     }
     for warning in warnings {

@@ -103,7 +103,7 @@ impl<L: Log> Leader<L> {
                 state.version().number.dates_outages() && ttl > state.resolver_seconds(service);
 
             // If no nameserver takes the written TTL in time, the provider does not publish it.
-            let limit = service.config().policy.publication_limit();
+            let limit = service.publication_limit(order.record);
             let patience = limit.saturating_sub(LAST_ROUND).max(limit / 2);
             let has_waited = open
                 .written

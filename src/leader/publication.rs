@@ -37,6 +37,27 @@ impl<L: Log> Leader<L> {
         self.report_records(assignment, reports).await
     }
 
+    /// Tells the state how long each provider needs, so that a slow one raises no alarm.
+    pub(super) fn publication_times(
+        &self,
+        assignment: &Assignment<'_>,
+    ) -> Vec<(Record, RecordReport)> {
+        let report = |record: &Record, service: &ServiceState| {
+            let provider = self.context.providers.get(&record.provider)?;
+            let time = provider.publication_time(record).filter(|it| !it.is_zero());
+            let known = service.delivery().record(record)?.publication_time();
+            (time != known).then(|| (record.clone(), RecordReport::PublicationTime(time)))
+        };
+        let reports = self.with_service(assignment.service, |state, service| {
+            let records = assignment.records.iter();
+            records
+                .filter(|_| state.version().number.logs_publication_times())
+                .filter_map(|assigned| report(&assigned.record, service))
+                .collect()
+        });
+        reports.unwrap_or_default()
+    }
+
     /// Empty if no nameserver can show the record.
     pub(super) async fn answers(
         &self,
@@ -48,7 +69,8 @@ impl<L: Log> Leader<L> {
             let policy = &service.config().policy;
             let waited = self.tenure.now().since(service.recent().last());
             policy.skips_nameservers
-                || Sabotage::ObservedByTimeout.active() && waited > policy.publication_limit() / 2
+                || Sabotage::ObservedByTimeout.active()
+                    && waited > service.publication_limit(record) / 2
         };
         if self.service_is(name, is_skipped) {
             return vec![];

@@ -34,6 +34,7 @@ pub(super) fn log_report(service: &ServiceState, record: &Record, report: &Recor
         | RecordReport::Sending
         | RecordReport::FenceAhead(_)
         | RecordReport::HighTtl(_)
+        | RecordReport::PublicationTime(_)
         | RecordReport::Answers(_) => {}
     }
 }

@@ -220,7 +220,7 @@ impl Renewal<'_> {
 
     fn warn_of_certificate(&self) {
         if let Some(ends) = self.nodes.certificate_ends_soon() {
-            self.notes.say(format!("warning: the certificate ends at {}, and the lease with it: run `quoratectl pki renew DIR`, and copy the files here", humantime::format_rfc3339_seconds(ends)));
+            self.notes.say(format!("warning: the certificate ends at {}, and the lease with it: run `quoratectl cluster apply`, with this server under `jobs` or `watchdogs`", humantime::format_rfc3339_seconds(ends)));
         }
     }
 

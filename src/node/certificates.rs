@@ -12,7 +12,7 @@ use tracing::{error, info, warn};
 
 use super::{RunError, http_port};
 use quorate_base::tls::{Identity, PeerTls};
-use quorate_config::{Config, TlsSection};
+use quorate_config::{Config, HttpTls, TlsSection};
 use quorate_providers::config::build;
 
 /// How often the files are read.
@@ -44,7 +44,7 @@ fn show_expiry(tls: &PeerTls, warned: &mut Option<Instant>) {
     let is_due = warned.is_none_or(|at| at.elapsed() > WARNING_INTERVAL);
     if let Some(expires) = expires_soon(tls).filter(|_| is_due) {
         let expires = humantime::format_rfc3339_seconds(expires);
-        warn!(%expires, "this node's certificate expires soon: renew it with `quoratectl pki renew DIR`");
+        warn!(%expires, "this node's certificate expires soon: renew it with `quoratectl cluster apply`");
         *warned = Some(Instant::now());
     }
 }
@@ -94,8 +94,8 @@ impl CertificateSource {
     }
 }
 
-/// Checks the settings of the providers and the certificate, without any connection. A missing certificate is accepted, because
-/// the check may run on another machine than the node.
+/// Checks the settings of the providers and the certificate, without any connection. The node's own certificate may be
+/// missing, because it is often issued last.
 ///
 /// # Errors
 /// The problem that would keep the node from starting.
@@ -106,12 +106,8 @@ pub fn check(config: &Config) -> Result<(), RunError> {
     if may_exist(&config.tls.certificate) {
         CertificateSource::new(config).load()?;
     }
-    if config
-        .http_access
-        .tls
-        .as_ref()
-        .is_some_and(|tls| may_exist(&tls.certificate))
-    {
+    let is_own = |tls: &HttpTls| tls.certificate == config.tls.certificate;
+    if may_exist(&config.tls.certificate) || !config.http_access.tls.as_ref().is_some_and(is_own) {
         http_port::load_certificate(&config.http_access)?;
     }
     Ok(())

@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::Node;
 use quorate_api::cluster::{Cluster, ClusterError, VersionChange};
+use quorate_api::lease_holders::LeaseHolders;
 use quorate_api::standing::Standing;
 use quorate_base::runtime::WallClock;
 use quorate_inspect::allowance::is_unmetered;
@@ -157,6 +158,15 @@ impl Cluster for Node {
     fn published(&self, record: &Record, wanted: &RrSet) -> RrSet {
         let provider = self.inspect_context.providers.get(&record.provider);
         provider.map_or_else(|| wanted.clone(), |provider| provider.normalize(wanted))
+    }
+
+    fn publication_time(&self, record: &Record) -> Option<Duration> {
+        let provider = self.inspect_context.providers.get(&record.provider)?;
+        provider.publication_time(record)
+    }
+
+    fn lease_holders(&self) -> Option<&LeaseHolders> {
+        Some(&self.lease_holders)
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
@@ -313,6 +323,7 @@ impl Cluster for Node {
             state_hash: String::new(),
             answered_by: self.raft.id(),
             version: self.version_status(),
+            lease_holders: vec![],
         }
     }
 

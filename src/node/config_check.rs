@@ -104,10 +104,7 @@ fn check_store(data: &Path) -> Result<()> {
 
 /// The files that the node does not see under `ProtectHome` and `PrivateTmp`, whatever their modes are.
 fn hidden_by_unit(value: &toml::Value) -> Vec<&str> {
-    let is_hidden = |path: &Path| {
-        let is_temporary = path.starts_with("/tmp") || path.starts_with("/var/tmp");
-        (is_temporary || permissions::is_in_a_home(path)) && path.is_file()
-    };
+    let is_hidden = |path: &Path| permissions::is_hidden_by_unit(path) && path.is_file();
     match value {
         toml::Value::String(text) if is_hidden(Path::new(text)) => vec![text],
         toml::Value::Array(items) => items.iter().flat_map(hidden_by_unit).collect(),

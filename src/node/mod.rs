@@ -59,6 +59,7 @@ use self::{
     handover::WriteChecks, http_port::HttpPort, log::RaftLog, standing::QuorumSign,
 };
 use quorate_api::connections::Limits;
+use quorate_api::lease_holders::LeaseHolders;
 use quorate_api::{grpc, http, public};
 use quorate_aws as aws;
 use quorate_aws::dynamodb::{DynamoDb, Tables};
@@ -146,6 +147,7 @@ pub struct Node {
     history: Option<Arc<Recorder>>,
     /// The last changes of verdicts that this process has seen, oldest first.
     verdict_changes: Mutex<VecDeque<VerdictChange>>,
+    lease_holders: LeaseHolders,
     inspect_context: inspect::InspectContext,
     inspections: Semaphore,
     previews: Semaphore,
@@ -332,6 +334,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         reachable_peers,
         history: history.clone(),
         verdict_changes: Mutex::default(),
+        lease_holders: LeaseHolders::default(),
         inspect_context: inspect::InspectContext {
             node: config.node.id,
             bursts: inspect::Bursts::default(),

@@ -91,9 +91,22 @@ pub async fn read_number(
     pointer: &str,
     within: Duration,
 ) -> Result<f64, String> {
+    let json = read_json(client, check, within).await?;
+    http::number_at(&json, pointer).map_err(|failure| failure.to_string())
+}
+
+/// The body of an answer that passes the check; null if it is no JSON.
+///
+/// # Errors
+/// Why it does not pass, in words.
+pub async fn read_json(
+    client: &Client,
+    check: HttpCheck,
+    within: Duration,
+) -> Result<serde_json::Value, String> {
     let probe = Probe::new(within * 2, within, Check::Http(check));
     let (progress, kept) = (Progress::default(), KeptRequest::default());
-    let number = match ask(client, &probe, &[], ParseJson::Always, &progress, &kept).await {
+    match ask(client, &probe, &[], ParseJson::Always, &progress, &kept).await {
         Ok((
             Answer {
                 mismatch: Some(failure),
@@ -101,10 +114,9 @@ pub async fn read_number(
             },
             _,
         ))
-        | Err(failure) => Err(failure),
-        Ok((answer, _)) => http::number_at(&answer.json.unwrap_or_default(), pointer),
-    };
-    number.map_err(|failure| failure.to_string())
+        | Err(failure) => Err(failure.to_string()),
+        Ok((answer, _)) => Ok(answer.json.unwrap_or_default()),
+    }
 }
 
 /// The answer, and how long it took.

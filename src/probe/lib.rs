@@ -48,7 +48,7 @@ use tokio::task::JoinHandle;
 use self::controls::ControlChange;
 use quorate_rules::{Catalogue, EndpointId, NodeId};
 
-pub use self::check::{probe_once, read_number};
+pub use self::check::{probe_once, read_json, read_number};
 pub use self::client::Client;
 pub use self::controls::Control;
 pub use self::report_tracker::{ENDED_LIMIT, RECENT_CHECKS, RecentCheck, ReportTracker};

@@ -50,6 +50,10 @@ fn derive_serialize(config: &mut Config, public: &FileDescriptorSet) {
         ".quorate.v1.PreviewServiceResponse.allows_batches",
         "#[serde(skip)]",
     );
+    config.field_attribute(
+        ".quorate.v1.ListMembersResponse.lease_holders",
+        "#[serde(skip)]",
+    );
     let files = || {
         public
             .file

@@ -239,6 +239,10 @@ impl Inspector {
         self.0.grade()
     }
 
+    pub fn publication_time(&self, record: &Record) -> Option<Duration> {
+        self.0.publication_time(record)
+    }
+
     pub fn longest_request(&self) -> Duration {
         self.0.longest_request()
     }

@@ -115,6 +115,11 @@ pub trait Provider: Send + Sync + fmt::Debug {
         true
     }
 
+    /// How long its nameservers usually need to answer a write; `None` if nobody has said or measured that.
+    fn publication_time(&self, _: &Record) -> Option<Duration> {
+        None
+    }
+
     /// Whether the fence of a DNS record is a part of its record set, and no TXT record.
     fn keeps_fence_in_record(&self) -> bool {
         false

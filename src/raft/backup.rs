@@ -139,6 +139,15 @@ impl Backup {
         self.applied.membership.nodes()
     }
 
+    /// The highest id that a member has had.
+    pub fn last_id(&self) -> NodeId {
+        let ids = self
+            .members()
+            .map(|(id, _)| id)
+            .chain(&self.applied.removed);
+        ids.copied().max().unwrap_or(0)
+    }
+
     /// Whether the node was a member and was removed.
     pub fn is_removed(&self, id: NodeId) -> bool {
         self.applied.removed.contains(&id)

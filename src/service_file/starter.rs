@@ -2,10 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use toml::Value;
 
 use quorate_rules::{DomainName, ProviderName, RecordType, RecordValue, RegionName, ServiceName};
+
+/// Longer than the slowest answer of the Laravel package, so that the name of a dependency that hangs arrives. `artisan quorate:service`
+/// prints the same.
+pub const LARAVEL_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The values of one region.
 pub type Values = BTreeMap<RecordType, BTreeSet<RecordValue>>;
@@ -22,6 +27,8 @@ pub struct Starter {
     pub regions: Vec<StarterRegion>,
     /// What the owner must still correct, in whole sentences.
     pub remarks: Vec<String>,
+    /// Whether the Laravel package answers the probes.
+    pub is_laravel: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -121,6 +128,15 @@ impl fmt::Display for Starter {
                 }
                 if probe.insecure {
                     writeln!(f, "insecure = true")?;
+                }
+                if self.is_laravel {
+                    let timeout = LARAVEL_TIMEOUT.as_secs();
+                    writeln!(
+                        f,
+                        "interval = \"{}s\"\ntimeout = \"{timeout}s\"",
+                        timeout + 1
+                    )?;
+                    writeln!(f, "json = {{ \"/status\" = \"UP\" }}")?;
                 }
             }
         }

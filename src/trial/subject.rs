@@ -176,6 +176,7 @@ async fn from_urls(texts: &[String], given_name: Option<DomainName>) -> Result<S
         }],
     };
     let mut starter = Starter {
+        is_laravel: false,
         service: starter::service_name(&name),
         provider: "main".parse()?,
         zone,

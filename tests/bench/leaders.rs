@@ -97,6 +97,7 @@ fn measure_quorate(table: &mut Table, loss: &Loss, pause: Duration) {
     members.sort_by_key(|address| *address != cluster.node(leader).grpc);
     // A change that any leader accepts.
     let freeze = FreezeRequest {
+        only_own: false,
         reason: "benchmark".to_owned(),
         ..FreezeRequest::default()
     };

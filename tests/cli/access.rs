@@ -111,7 +111,9 @@ async fn roles_are_kept_apart() {
         .run_as("viewer-ada", &["freeze", "app", "--reason", "x"])
         .await
         .ends(7);
-    said.complains("needs the role operator, quorate://test/viewer/ada has the role viewer");
+    said.complains(
+        "needs the role operator or pipeline, quorate://test/viewer/ada has the role viewer",
+    );
     said.complains("hint: ");
     world
         .run_as("operator-ada", &["freeze", "app", "--reason", "x"])

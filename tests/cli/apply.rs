@@ -93,7 +93,9 @@ async fn a_harmless_change_asks_nothing() {
         .ends(0);
     assert_eq!(
         said.out,
-        "app would be changed, and DNS would stay as it is\n~ policy.fall: 3 -> 4\napp: changed\n"
+        "app would be changed, and DNS would stay as it is\n~ policy.fall: 3 -> 4\n  \
+         if eu-west-3 dies, users wait up to about 1 m 19 s: 19 s to detect it, and a TTL of 1 m; \
+         add the provider's time to publish, which no switch has shown yet\napp: changed\n"
     );
     // A region that is not active gets one more address, which no probe reaches.
     let said = world

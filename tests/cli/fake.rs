@@ -484,6 +484,7 @@ impl Cluster for Fake {
             },
         };
         v1::ListMembersResponse {
+            lease_holders: vec![],
             cluster: self.cluster.into(),
             members: members.iter().map(status).collect(),
             version: Some(v1::ClusterVersion {

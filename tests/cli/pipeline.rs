@@ -27,14 +27,21 @@ async fn a_pipeline_applies_and_rolls_out_and_nothing_else() {
         "member lead 2",
         "pki revoke --person bob",
         "pki reinstate --person bob",
-        "freeze app --reason storm",
-        "unfreeze app",
         "switch start app --to us-east-1",
     ] {
         pipeline(line)
             .await
             .ends(7)
             .complains("has the role pipeline");
+    }
+
+    for line in [
+        "freeze app --reason storm",
+        "freeze app --reason storm --for 61m",
+        "freeze --reason storm --for 1m",
+        "unfreeze",
+    ] {
+        pipeline(line).await.ends(7).complains("a pipeline may");
     }
 
     let start = "switch start app --to us-east-1 --override gate:dynamodb-lag --override gate:dynamodb-replica";

@@ -341,7 +341,7 @@ async fn members() {
          1   oslo   192.0.2.1:7700  leader  ok      7        0.3.0\n\
          2   paris  192.0.2.2:7700  voter   ok      7        0.3.0\n\
          3   rome   192.0.2.3:7700  voter   ok      7        0.3.0\n\
-         the certificate of node 2 expires at 2026-11-30T00:53:20Z: renew it with `quoratectl pki renew DIR`\n\
+         the certificate of node 2 expires at 2026-11-30T00:53:20Z: renew it with `quoratectl cluster apply`\n\
          node 3 cannot write app.example.com A at main: BADSIG\n\
          cluster version 1 is taken: every node needs Quorate 0.3.0 or later\n"
     );

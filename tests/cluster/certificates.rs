@@ -98,7 +98,9 @@ async fn every_certificate_is_renewed_without_a_missed_probe() {
         let _over = over.clone().drop_guard();
         let mut script = prelude(&cluster);
         let mut reloaded = 0;
-        for block in blocks(&read("deploy/guide/certificates.md")) {
+        let mut by_hand = blocks(&read("deploy/guide/certificates.md"));
+        by_hand.retain(|block| block.script.contains("distribute"));
+        for block in by_hand {
             let output = Command::new("bash")
                 .args(["-c", &format!("{script}{}", block.script)])
                 .output()

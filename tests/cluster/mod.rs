@@ -14,6 +14,7 @@ mod cloudflare_pools;
 mod confirmation;
 mod delayed;
 mod delivery;
+mod deploy;
 mod drill;
 mod elections;
 mod evidence;

@@ -6,12 +6,13 @@ use quorate::providers::ovh::{Ovh, OvhConfig, OvhError, OvhOAuth2Config};
 use quorate::providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
 };
-use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
+use quorate::rules::{Epoch, Fence, Record, RecordType, RecordValue, RrSet, RuleOutcome};
 use quorate::secret::Secret;
 
 use crate::common::dns_server::dig;
 use crate::common::fake_ovh::{
     APPLICATION_KEY, APPLICATION_SECRET, CLIENT_ID, CLIENT_SECRET, CONSUMER_KEY, FakeOvh, Fault,
+    Habits,
 };
 use crate::common::python;
 
@@ -908,4 +909,96 @@ async fn a_token_is_reused_until_it_expires() {
         ..elsewhere
     };
     Ovh::with_oauth2(&known).unwrap();
+}
+
+#[tokio::test]
+async fn a_ttl_of_0_is_the_zones_default() {
+    let fake = FakeOvh::start(ZONE).await;
+    fake.set_default_ttl(ZONE, 86_400);
+    let shop = record("shop.example.test", RecordType::A);
+    for name in ["www", "shop"] {
+        fake.seed(ZONE, name, "A", EU, 0);
+    }
+    let ttl = async |ovh: &Ovh, record: &Record| ovh.read(record).await.unwrap().rrset.unwrap().ttl;
+    let ovh = Ovh::new(&config(&fake)).unwrap();
+    assert_eq!(ttl(&ovh, &www()).await, 86_400);
+    let www = www();
+    assert_eq!(
+        tokio::join!(ttl(&ovh, &www), ttl(&ovh, &shop)),
+        (86_400, 86_400)
+    );
+
+    // A key that may not read the default still switches.
+    let base = "/domain/zone/example.test/record*";
+    fake.set_grants(&[("GET", base), ("PUT", "/*"), ("POST", "/*")]);
+    assert_eq!(ttl(&ovh, &www).await, 86_400);
+    let newcomer = Ovh::new(&config(&fake)).unwrap();
+    assert_eq!(ttl(&newcomer, &www).await, 3_600);
+    switch(&newcomer, &www, &[EU], 1).await.unwrap();
+    assert_eq!(ttl(&newcomer, &www).await, 60);
+}
+
+#[tokio::test]
+async fn a_new_record_that_reads_as_missing_is_written() {
+    let fake = FakeOvh::start(ZONE).await;
+    fake.set_habits(Habits {
+        hides_new: Duration::from_mins(1),
+        ..Habits::default()
+    });
+    let ovh = Ovh::new(&config(&fake)).unwrap();
+    switch(&ovh, &www(), &[EU], 1).await.unwrap();
+    assert_eq!(epoch_of(&ovh.read(&www()).await.unwrap()), 1);
+    assert_eq!(fake.published(ZONE).len(), 2);
+
+    // Another node must not take it for absent, and create it again.
+    let other = Ovh::new(&config(&fake)).unwrap();
+    assert!(other.read(&www()).await.unwrap_err().retryable());
+}
+
+#[tokio::test]
+async fn errors_mean_the_same_without_their_codes() {
+    let mut all = vec![];
+    for omits_codes in [false, true] {
+        let (fake, ovh) = fenced().await;
+        fake.set_habits(Habits {
+            omits_codes,
+            ..Habits::default()
+        });
+        fake.set_skew(600);
+        switch(&ovh, &www(), &[US], 2).await.unwrap();
+
+        fake.set_grants(&[
+            ("GET", "/domain/zone/example.test/record*"),
+            ("PUT", "/*"),
+            ("POST", "/*"),
+        ]);
+        fake.set_credential("validated", false);
+        let findings = ovh.check_permissions(&www()).await;
+        assert!(
+            findings.iter().all(|it| it.outcome != RuleOutcome::Fail),
+            "{findings:?}"
+        );
+
+        let wrong = Secret::new("wrong");
+        let mut errors = vec![];
+        for config in [
+            OvhConfig {
+                application_key: wrong.clone(),
+                ..config(&fake)
+            },
+            OvhConfig {
+                application_secret: wrong.clone(),
+                ..config(&fake)
+            },
+            OvhConfig {
+                consumer_key: wrong.clone(),
+                ..config(&fake)
+            },
+        ] {
+            let error = Ovh::new(&config).unwrap().read(&www()).await.unwrap_err();
+            errors.push(error.to_string());
+        }
+        all.push(errors);
+    }
+    assert_eq!(all[0], all[1]);
 }

@@ -558,3 +558,26 @@ async fn no_odd_answer_passes_the_check() {
     let answers = odd_answers::of_cloudflare();
     odd_answers::assert_none_passes(&at, &at.http.proxy, &proofs, &answers).await;
 }
+
+#[tokio::test]
+async fn no_nameserver_is_asked_for_a_flattened_cname() {
+    let at = start().await;
+    let provider = at.provider();
+    for (host, is_flattened) in [("flat", true), ("plain", false)] {
+        let name = format!("{host}.{ZONE}");
+        let settings = json!({ "settings": { "flatten_cname": is_flattened } });
+        at.fake
+            .seed(&name, "CNAME", "eu.example.net", 60, &settings);
+        let alias = record(&name, RecordType::Cname);
+        // The first write creates the entry again, and the second changes it.
+        for (epoch, target) in [(1, "eu.example.net"), (2, "us.example.net")] {
+            switch(&*provider, &alias, &[target], epoch).await.unwrap();
+            provider.read(&alias).await.unwrap();
+            assert_eq!(
+                provider.publishes_values(&alias),
+                !is_flattened,
+                "{host} {epoch}"
+            );
+        }
+    }
+}

@@ -28,7 +28,7 @@ ssh root@192.0.2.14 test ! -e /etc/quorate/node-1.key
 quoratectl backup --check ~/.config/quorate/prod/before-upgrade-*.backup
 quoratectl cluster upgrade | grep already
 quoratectl cluster replace rome berlin=root@192.0.2.14 | grep already
-sed -i 's/machine.rome/machine.berlin/; s/192.0.2.13/192.0.2.14/' cluster.toml
+grep -A1 -F '[machine.berlin]' cluster.toml | grep -F root@192.0.2.14
 END
     refused 'an edit by hand' 3 --overwrite "$apply"
     check overwritten <<< "$apply --overwrite"

@@ -5,6 +5,7 @@
 //! `<!-- prints -->` marks a later block as that output; `prints.py` compares the two.
 
 mod by_hand;
+mod first_users;
 mod laravel_postgresql;
 mod over_ssh;
 mod reference;

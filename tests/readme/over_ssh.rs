@@ -1,6 +1,7 @@
 //! A new user's way from the release files to the removal of the cluster, over a real sshd.
 
 use super::world::Steps;
+use crate::common::dns_server::available;
 use crate::common::{conda, python};
 
 #[test]
@@ -29,5 +30,15 @@ fn a_new_user_tries_creates_and_keeps_a_cluster() {
     }
     steps.scenario("quickstart.sh");
     steps.scenario("journey.sh");
+    steps.run();
+}
+
+#[test]
+#[ignore = "tier: changed"]
+fn the_cluster_file_covers_the_rare_days() {
+    let Some(mut steps) = Steps::new().filter(|_| available("faketime", "faketime")) else {
+        return;
+    };
+    steps.scenario("rare_days.sh");
     steps.run();
 }

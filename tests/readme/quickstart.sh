@@ -1,23 +1,6 @@
 # What a new user does in the world of world.sh: the blocks of the guides, and checks between them.
 # shellcheck shell=bash disable=SC2154
 
-# check NAME [PATTERN] < SCRIPT: runs on the laptop; with a pattern, until it prints that.
-check() {
-    cat > "$scratch/check.sh"
-    step "$1" laptop "$scratch/check.sh" "${2:-}"
-}
-
-# refused NAME CODE WORDS COMMAND: the command must end with this code, and say this.
-refused() {
-    check "$1" <<END
-status=0
-$4 > said 2>&1 || status=\$?
-cat said
-grep -qF -- '$3' said
-test \$status = $2
-END
-}
-
 try_it() {
     follow try.md 'quorated try'
     check 'the trial leaves only its file' <<'END'

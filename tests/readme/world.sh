@@ -382,6 +382,23 @@ follow() {
     (($# == 1)) || fail "$1 has no later block with $3" laptop
 }
 
+# check NAME [PATTERN] < SCRIPT: runs on the laptop; with a pattern, until it prints that.
+check() {
+    cat > "$scratch/check.sh"
+    step "$1" laptop "$scratch/check.sh" "${2:-}"
+}
+
+# refused NAME CODE WORDS COMMAND: the command must end with this code, and say this.
+refused() {
+    check "$1" <<END
+status=0
+$4 > said 2>&1 || status=\$?
+cat said
+grep -qF -- '$3' said
+test \$status = $2
+END
+}
+
 # shellcheck source=/dev/null
 source "$scratch/steps.sh"
 echo 'every block worked'

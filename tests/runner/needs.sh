@@ -51,6 +51,7 @@ slow_needs=(
     'command -v haproxy            |haproxy'
     'command -v strace             |strace'
     'command -v sshd               |openssh-server'
+    'test -x /usr/bin/sudo         |sudo'
     'command -v mmdebstrap         |mmdebstrap'
     'command -v systemd-nspawn     |systemd-container'
     'command -v lintian            |lintian'

@@ -37,7 +37,7 @@ return [
     // How this region's AWS services are reached.
     'aws' => [
         // The AWS region of each region whose name is another one: `gra=eu-west-3,bhs=ca-central-1`, or an array. A region that
-        // is not listed and is not named like an AWS region uses AWS_DEFAULT_REGION.
+        // is not listed and is not named like an AWS region uses AWS_DEFAULT_REGION, which the doctor questions.
         'regions' => env('QUORATE_AWS_REGIONS'),
         'default_region' => env('AWS_DEFAULT_REGION'),
         // The parts of Laravel's configuration that get this region. Take out what all regions share, such as the disk of an S3
@@ -75,6 +75,8 @@ return [
 
     // Jobs that run in the active region only: `->onlyInActiveRegion()` in the schedule, RunInActiveRegion for queues.
     'jobs' => [
+        // Where `quoratectl cluster apply` keeps the nodes' addresses, token and authority. It counts unless you set one of those below.
+        'directory' => env('QUORATE_JOBS_DIRECTORY', '/etc/quorate-jobs'),
         // The HTTP addresses of Quorate's nodes, `http` in their node.toml: an array, or separated by commas.
         'node' => env('QUORATE_NODE', 'http://127.0.0.1:7701'),
         // The token in the nodes' `http_token_file`, or a file that holds it. The file wins.

@@ -25,6 +25,7 @@ use Quorate\Laravel\Health\DynamoDbCheck;
 use Quorate\Laravel\Health\Health;
 use Quorate\Laravel\Http\RouteGuard;
 use Quorate\Laravel\Jobs\JobGate;
+use Quorate\Laravel\Jobs\JobsDirectory;
 use Quorate\Laravel\Jobs\NodeAccess;
 use Quorate\Laravel\Jobs\NodeLease;
 use Quorate\Laravel\Jobs\RegionAuthority;
@@ -139,7 +140,7 @@ final class QuorateServiceProvider extends ServiceProvider
             (float) $app->make('config')->get('quorate.jobs.timeout'),
         ));
         $this->app->bind(NodeLease::class, static function (Container $app): NodeLease {
-            $jobs = $app->make('config')->get('quorate.jobs');
+            $jobs = JobsDirectory::complete($app->make('config')->get('quorate.jobs'));
             $limit = (float) $jobs['timeout'];
 
             return new NodeLease(

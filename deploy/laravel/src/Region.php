@@ -30,6 +30,16 @@ final class Region
         return new self($name, $aws ?: null);
     }
 
+    /**
+     * Whether its AWS region is just AWS_DEFAULT_REGION, which says nothing about this region.
+     *
+     * @param  array<string, string>|string|null  $regions  the setting `aws.regions`
+     */
+    public function hasDefaultAws(array|string|null $regions): bool
+    {
+        return $this->aws !== null && $this->aws !== $this->name && ! isset(self::map($regions)[$this->name]);
+    }
+
     public function isKnown(): bool
     {
         return $this->name !== '';

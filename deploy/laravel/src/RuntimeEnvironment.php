@@ -28,6 +28,7 @@ final class RuntimeEnvironment
         'QUORATE_NODE_TOKEN' => 'jobs.token',
         'QUORATE_NODE_TOKEN_FILE' => 'jobs.token_file',
         'QUORATE_NODE_CA' => 'jobs.ca',
+        'QUORATE_JOBS_DIRECTORY' => 'jobs.directory',
         'QUORATE_JOBS_WITHOUT_ANSWER' => 'jobs.without_answer',
     ];
 

@@ -7,7 +7,7 @@ use quorate_rules::{
     Epoch, Holder, LagBound, LogTime, NodeId, Opinion, Outcome, Phase, Region, RegionEvidence,
     RegionName, Revocation, Rollout, RolloutStatus, RuleOutcome, RuleResult, RunEvidence,
     SelfCheckEvidence, ServiceName, ServiceState, Switch, SwitchStatus, Verdict, Vote,
-    millis as ms,
+    human_duration, millis as ms,
 };
 use quorate_telling::{
     ClusterState, Condition, Explanation, Finding, RuleForecast, describe_switch,
@@ -429,7 +429,30 @@ pub fn lost_writes(lost: &LagBound) -> v1::LostWrites {
     v1::LostWrites {
         bound_ms: lost.bound.map(ms),
         detail: lost.text.to_string(),
+        late: None,
     }
+}
+
+/// Adds what the old region writes after a switch to `to`. `switch` is `None` before the decision.
+pub fn add_late_writes(
+    lost: &mut Option<v1::LostWrites>,
+    state: &ClusterState,
+    service: &ServiceState,
+    to: &RegionName,
+    switch: Option<&Switch>,
+) {
+    let (Some(lost), true) = (lost, state.risks_late_writes(service, to)) else {
+        return;
+    };
+    let bound = switch.and_then(|switch| state.time_to_leave(service, switch));
+    let when = match bound {
+        Some(time) => format!("within {} after the decision", human_duration(time)),
+        None => "after the decision".to_owned(),
+    };
+    lost.late = Some(v1::LateWrites {
+        bound_ms: bound.map(ms),
+        detail: format!("those that the old region accepts {when}, until DNS and caches follow"),
+    });
 }
 
 fn region_evidence(name: &RegionName, evidence: &RegionEvidence) -> v1::RegionEvidence {

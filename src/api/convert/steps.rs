@@ -26,6 +26,8 @@ pub fn progress(
         None
     };
     let stakes = state.stakes(service, switch);
+    let mut lost_writes = stakes.lost_writes.as_ref().map(convert::lost_writes);
+    convert::add_late_writes(&mut lost_writes, state, service, &switch.to, Some(switch));
     Some(v1::StepProgress {
         switch: Some(convert::switch(&service.config().name, switch)),
         is_pending: switch.is_pending(),
@@ -44,7 +46,7 @@ pub fn progress(
         },
         next: next.as_ref().map(NextMove::describe),
         gates: gates(state, stakes.gates),
-        lost_writes: stakes.lost_writes.as_ref().map(convert::lost_writes),
+        lost_writes,
     })
 }
 
@@ -74,12 +76,14 @@ pub fn plan(
             run.detail = Some(Sentence::SkippedInOutage);
         }
     }
+    let mut lost_writes = stakes.lost_writes.as_ref().map(convert::lost_writes);
+    convert::add_late_writes(&mut lost_writes, state, service, to, None);
     Some(v1::StepPlan {
         expected_epoch: service.newest_epoch().0,
         is_planned: procedure.is_planned,
         steps: list(Some(&procedure), SwitchStatus::Authorised),
         gates: gates(state, stakes.gates),
-        lost_writes: stakes.lost_writes.as_ref().map(convert::lost_writes),
+        lost_writes,
     })
 }
 

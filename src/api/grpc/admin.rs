@@ -11,11 +11,12 @@ use super::errors::{EPOCH, invalid, invalid_field, refused, status};
 use super::preview::Plan;
 use super::removal::RemovalPreviews;
 use super::{
-    audit, confirmation, consequences, drill, home, manual_switch, parse, preview, provider_test,
-    providers, regions, servers,
+    audit, confirmation, consequences, drill, freezes, home, manual_switch, parse, preview,
+    provider_test, providers, regions, servers,
 };
 use crate::cluster::{Cluster, ClusterError, VersionChange};
 use crate::convert;
+use crate::lease_holders::LeaseHolders;
 use crate::reads::encode_state;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::tls::Role;
@@ -24,9 +25,9 @@ use quorate_proto::v1;
 use quorate_proto::v1::admin_service_server::AdminService;
 use quorate_proto::{Messages, Reply};
 use quorate_rules::{
-    Action, Actor, Cause, Epoch, Freeze, Holder, Intent, Intervention, LONGEST_TIME,
-    MembershipChange, Refusal, RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule,
-    Service, ServiceName, ServiceState, millis,
+    Action, Actor, Cause, Epoch, Holder, Intent, Intervention, LONGEST_TIME, MembershipChange,
+    Refusal, RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule, Service,
+    ServiceName, ServiceState, millis,
 };
 use quorate_service_file as service_file;
 use quorate_stored::upgrade::names::grpc as earlier;
@@ -577,33 +578,15 @@ impl AdminService for Admin {
 
     async fn freeze(&self, request: Request<v1::FreezeRequest>) -> Reply<v1::FreezeResponse> {
         let by = caller(&request)?;
-        let v1::FreezeRequest {
-            service,
-            reason,
-            for_ms,
-        } = request.into_inner();
-        let service = parse::optional_name("service", &service)?;
-        let freeze = Freeze {
-            by: by.name.clone(),
-            reason: required(reason)?.into(),
-            until: None,
-        };
-        let action = match duration(for_ms)? {
-            Some(lasts) => Action::FreezeFor {
-                service,
-                freeze,
-                lasts,
-            },
-            None => Action::Freeze { service, freeze },
-        };
+        let action = freezes::begin(self.cluster.as_ref(), &by, request.into_inner())?;
         let (_, consequences) = self.change(by, action).await?;
         Ok(Response::new(v1::FreezeResponse { consequences }))
     }
 
     async fn unfreeze(&self, request: Request<v1::UnfreezeRequest>) -> Reply<v1::UnfreezeResponse> {
         let by = caller(&request)?;
-        let service = parse::optional_name("service", &request.into_inner().service)?;
-        let (_, consequences) = self.change(by, Action::Unfreeze { service }).await?;
+        let action = freezes::end(self.cluster.as_ref(), &by, request.get_ref())?;
+        let (_, consequences) = self.change(by, action).await?;
         Ok(Response::new(v1::UnfreezeResponse { consequences }))
     }
 
@@ -755,6 +738,10 @@ impl AdminService for Admin {
         let membership = v1::ListMembersResponse {
             applied_index,
             state_hash,
+            lease_holders: self
+                .cluster
+                .lease_holders()
+                .map_or(vec![], LeaseHolders::list),
             ..self.cluster.membership()
         };
         if membership.members.is_empty() {

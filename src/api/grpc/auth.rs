@@ -56,13 +56,14 @@ pub fn access(path: &str) -> Option<Access> {
         ) => &[Role::Viewer],
         (
             "quorate.v1.AdminService",
-            "StartSwitch" | "Freeze" | "Unfreeze" | "DrainRegion" | "UndrainRegion" | "DrainServer"
-            | "UndrainServer" | "SwitchHome" | "TransferLeadership" | "CheckProviders"
-            | "TestChannels" | "ApproveSwitch" | "RetryStep" | "SkipStep" | "HoldVersion",
+            "StartSwitch" | "DrainRegion" | "UndrainRegion" | "DrainServer" | "UndrainServer"
+            | "SwitchHome" | "TransferLeadership" | "CheckProviders" | "TestChannels"
+            | "ApproveSwitch" | "RetryStep" | "SkipStep" | "HoldVersion",
         ) => &[Role::Operator],
-        ("quorate.v1.AdminService", "StartRollout" | "PauseRollout" | "AbortSwitch" | "Drill") => {
-            &[Role::Operator, Role::Pipeline]
-        }
+        (
+            "quorate.v1.AdminService",
+            "StartRollout" | "PauseRollout" | "AbortSwitch" | "Drill" | "Freeze" | "Unfreeze",
+        ) => &[Role::Operator, Role::Pipeline],
         ("quorate.v1.AdminService", "PreviewService" | "ApplyService" | "RemoveService") => {
             &[Role::Admin, Role::Pipeline]
         }

@@ -140,6 +140,8 @@ fn only_service(action: &Action) -> Option<&ServiceName> {
         | Action::Unfreeze {
             service: Some(name),
         }
+        | Action::FreezeOwn { service: name, .. }
+        | Action::UnfreezeOwn { service: name, .. }
         | Action::RemoveService { service: name }
         | Action::Rollout { service: name, .. }
         | Action::Intervene { service: name, .. }
@@ -297,7 +299,10 @@ fn suppose_adoption(after: &mut ClusterState, old: &ServiceState) {
 fn lifts_hold(action: &Action) -> bool {
     matches!(
         action,
-        Action::Unfreeze { .. } | Action::Undrain { .. } | Action::UndrainServer { .. }
+        Action::Unfreeze { .. }
+            | Action::UnfreezeOwn { .. }
+            | Action::Undrain { .. }
+            | Action::UndrainServer { .. }
     )
 }
 
@@ -307,6 +312,17 @@ fn timed_end(action: &Action) -> Option<(Action, Duration)> {
         Action::FreezeFor { service, lasts, .. } => Some((
             Action::Unfreeze {
                 service: service.clone(),
+            },
+            *lasts,
+        )),
+        Action::FreezeOwn {
+            service,
+            freeze,
+            lasts,
+        } => Some((
+            Action::UnfreezeOwn {
+                service: service.clone(),
+                by: freeze.by.clone(),
             },
             *lasts,
         )),

@@ -8,7 +8,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::errors::refused;
-use super::parse;
+use super::{failover_time, parse};
 use crate::cluster::{Cluster, ClusterError};
 use crate::convert::{self, rule_outcome};
 use quorate_inspect::drill::{DrillFinding, Rehearsal, conclusion};
@@ -37,9 +37,15 @@ pub async fn drill(
     };
     // The drill judges one state, whatever changes meanwhile.
     let mut seen = None;
-    cluster.with_state(&mut |state, info| seen = Some((state.excerpt(&service), info)));
-    let (state, info) = seen.ok_or_else(|| Status::internal("the state was not shown"))?;
+    cluster.with_state(&mut |state, info| {
+        let known = state.services().get(&service);
+        let cached = known.map_or(0, |known| state.resolver_seconds(known));
+        seen = Some((state.excerpt(&service), info, cached));
+    });
+    let (state, info, cached) = seen.ok_or_else(|| Status::internal("the state was not shown"))?;
     let intent = intent(&state, &service, to.as_ref())?;
+    let known = state.services().get(&service);
+    let failover_time = known.and_then(|it| failover_time::of(cluster.as_ref(), it, cached));
     let (messages, listening) = mpsc::channel(BUFFER);
     let rehearsal = async move {
         let report_progress = async |text: String| messages.send(Ok(progress(text))).await.is_ok();
@@ -91,6 +97,7 @@ pub async fn drill(
             findings: checks.into_iter().map(finding).collect(),
             took_ms: ms(began.elapsed()),
             answered_by: info.answered_by,
+            failover_time,
         };
         let report = v1::DrillResponse {
             message: Some(v1::drill_response::Message::Report(report)),

@@ -95,6 +95,7 @@ pub fn refused(refusal: Refusal) -> Status {
         Refusal::TooLong { .. } => forbidden("TOO_LONG"),
         Refusal::ActiveActive(_) => forbidden("ACTIVE_ACTIVE"),
         Refusal::RestoreUnconfirmed => forbidden("RESTORE_UNCONFIRMED"),
+        Refusal::FrozenByOther { .. } => forbidden("FROZEN_BY_OTHER"),
         Refusal::Steps(_) => forbidden("STEPS"),
         Refusal::Upkeep(UpkeepRefusal::NotListed(..)) => {
             status(Code::NotFound, "NO_WATCHDOG", message, [])

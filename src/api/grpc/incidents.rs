@@ -71,7 +71,7 @@ pub(super) fn get(
     let services = incident.services.iter();
     Ok(v1::GetIncidentResponse {
         incident: Some(overview(id, &incident, now)),
-        services: services.map(|(name, it)| impact(name, it, now)).collect(),
+        services: services.map(|(name, it)| impact(state, name, it)).collect(),
         actions: actions().map(audit::entry).collect(),
         unrelated_actions: actions()
             .filter(|entry| !concerns(state, &incident, &entry.action))
@@ -145,8 +145,17 @@ fn overview(id: u64, incident: &Incident, now: Moment) -> v1::Incident {
     }
 }
 
-fn impact(service: &ServiceName, impact: &Impact, now: Moment) -> v1::IncidentImpact {
-    let waves = impact.first_waves();
+fn impact(state: &ClusterState, service: &ServiceName, impact: &Impact) -> v1::IncidentImpact {
+    let (waves, now) = (impact.first_waves(), state.moment());
+    let with_late_writes = |it: &Move| {
+        let mut shown = decision(it);
+        if let Some(service) = state.services().get(service) {
+            let switch = service.switches().find(|switch| switch.epoch == it.epoch);
+            let lost = &mut shown.lost_writes;
+            convert::add_late_writes(lost, state, service, &it.to.primary, switch);
+        }
+        shown
+    };
     v1::IncidentImpact {
         service: service.to_string(),
         first_failure_at: time(impact.first_failure),
@@ -176,7 +185,7 @@ fn impact(service: &ServiceName, impact: &Impact, now: Moment) -> v1::IncidentIm
         is_partial: impact.is_partial,
         ttl_seconds: impact.ttl,
         held_by: impact.held_by.map(|rule| rule.to_string()),
-        decisions: impact.moves.iter().map(decision).collect(),
+        decisions: impact.moves.iter().map(with_late_writes).collect(),
         omitted_decisions: impact.omitted_moves,
     }
 }

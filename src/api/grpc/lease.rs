@@ -121,6 +121,9 @@ impl LeaseService for Leases {
         request: Request<v1::GetLeaseRequest>,
     ) -> Reply<v1::GetLeaseResponse> {
         let question = Question::read(&request, request.get_ref().clone())?;
+        if let Some(holders) = self.cluster.lease_holders() {
+            holders.note(&question.certificate.holder, question.certificate.expires);
+        }
         let reading = confirm_lease(
             &*self.cluster,
             &question.names,

@@ -17,6 +17,8 @@ mod consequences;
 mod drains;
 mod drill;
 pub mod errors;
+mod failover_time;
+mod freezes;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/grpc.rs"]
 pub mod fuzz;

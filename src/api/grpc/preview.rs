@@ -16,7 +16,7 @@ use super::confirmation::{Confirmation, require_version};
 use super::drill::inspect_all;
 use super::errors::refused;
 use super::providers::{all, inspections};
-use super::{consequences, lease_changes, without_records};
+use super::{consequences, failover_time, lease_changes, without_records};
 use crate::cluster::Cluster;
 use crate::convert::text;
 use quorate_inspect::{InspectionRequest, NewRecord, NodeAnswer};
@@ -89,6 +89,7 @@ pub async fn preview(
         effect,
         confirmation,
         allows_batches: cluster.allows_batches(plan.service.config()),
+        failover_time: plan.failover_time(cluster.as_ref(), &answers),
         consequences: plan.consequences,
     })
 }
@@ -307,6 +308,24 @@ impl Plan {
     pub fn fingerprint(&self) -> Hash {
         let switches_to = self.earlier_switch.as_ref().map(|(to, _)| to);
         hash(&(self.old_revision, self.service.source(), switches_to))
+    }
+
+    /// `None` unless the file changes it.
+    fn failover_time(
+        &self,
+        cluster: &dyn Cluster,
+        answers: &[NodeAnswer],
+    ) -> Option<v1::FailoverTime> {
+        let (mut before, mut cached) = (None, 0);
+        cluster.with_state(&mut |state, _| {
+            before = state.services().get(&self.service.config().name).cloned();
+            cached = before.as_ref().map_or(0, |it| state.resolver_seconds(it));
+        });
+        let readings = inspections(answers).flat_map(|(_, it)| it.new_records.iter().flatten());
+        let found = readings.filter_map(|reading| Some(reading.answer.as_ref()?.ttl));
+        let cached = found.fold(cached, u32::max);
+        let time = |service| failover_time::of(cluster, service, cached);
+        time(&self.service).filter(|new| before.as_ref().and_then(time).as_ref() != Some(new))
     }
 
     fn old_region(&self, name: &RegionName) -> Option<&Region> {

@@ -305,9 +305,12 @@ impl VerdictService for Verdicts {
             } else {
                 None
             };
+            let mut evidence = convert::evidence(switch);
+            let lost = &mut evidence.lost_writes;
+            convert::add_late_writes(lost, state, service, &switch.to, Some(switch));
             Ok((
                 convert::switch(name, switch),
-                convert::evidence(switch),
+                evidence,
                 finished,
                 step_progress,
             ))

@@ -442,10 +442,10 @@ function stepRow({ name, phase, status, attempts, started_at: started, took_ms: 
   return [name, pill(STEP_LEVELS[status] ?? 'unknown', status), [detail, small(present(facts).join(' · '))]];
 }
 
-function lostWrites({ bound_ms: bound, detail }) {
+function lostWrites({ bound_ms: bound, detail, late }) {
   let span = 'not known';
   if (bound !== null) span = bound === 0 ? 'none' : `at most those of ${exactDuration(bound)}`;
-  return element('p', null, `Lost writes: ${span}.`, small(detail));
+  return element('p', null, `Lost writes: ${span}${late ? `, and ${late.detail}` : ''}.`, small(detail));
 }
 
 function showSteps({ switch: { epoch, summary, steps, approval }, gates, lost_writes: lost }) {

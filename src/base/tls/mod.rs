@@ -48,7 +48,7 @@ pub enum Role {
     Viewer,
     /// May switch, freeze and unfreeze.
     Operator,
-    /// May change services and run rollouts.
+    /// May change services, run rollouts, and freeze a service for a time.
     Pipeline,
     /// May do everything.
     Admin,

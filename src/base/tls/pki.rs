@@ -3,6 +3,7 @@
 //! Only the owner can read private keys (mode 0600). No file is left incomplete, and only a renewal replaces one.
 
 mod renewal;
+mod upkeep;
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -19,11 +20,14 @@ use time::{Duration, OffsetDateTime};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 pub use self::renewal::{CaStep, Renewal, Renewed, renew, renew_ca};
-use crate::tls::{self, Identity};
+pub use self::upkeep::{Authority, Issued, Pair};
+use crate::tls::{self, Identity, Role};
 use quorate_rules::ClusterId;
 
 /// How long a CA is valid, in days.
 pub const CA_DAYS: u32 = 3650;
+/// How long the certificate of a person or a pipeline is valid, in days.
+const PERSON_DAYS: u32 = 365;
 const CA: &str = "ca";
 /// Certificates are valid from this long before their issue, because clocks differ.
 const SKEW: Duration = Duration::hours(1);
@@ -57,6 +61,18 @@ pub enum PkiError {
     /// The requested identity, name or validity is invalid.
     #[error("{0}")]
     Request(String),
+}
+
+/// How long a certificate is valid unless somebody says otherwise. Nobody watches a machine, so its certificate lasts as long as the CA.
+pub fn usual_days(identity: &Identity) -> u32 {
+    match identity {
+        Identity::Node { .. }
+        | Identity::Person {
+            role: Role::Watchdog,
+            ..
+        } => MAX_DAYS,
+        Identity::Person { .. } => PERSON_DAYS,
+    }
 }
 
 /// Creates the CA of a cluster: `ca.crt` and `ca.key` in `dir`.
@@ -125,7 +141,8 @@ pub fn issue_into(
             requested,
         });
     }
-    let (stem, certificate, key) = ca.sign(identity, extra_sans, validity)?;
+    let (certificate, key) = ca.sign(identity, extra_sans, validity)?;
+    let stem = stem(identity);
     let failed = |source| PkiError::Io {
         path: out.to_owned(),
         source,
@@ -159,6 +176,14 @@ pub fn in_days(days: u32) -> Result<std::time::Duration, PkiError> {
         )));
     }
     Ok(std::time::Duration::from_hours(24) * days)
+}
+
+/// The name of an identity's files, without their ending.
+fn stem(identity: &Identity) -> String {
+    match identity {
+        Identity::Node { id, .. } => format!("node-{id}"),
+        Identity::Person { role, name, .. } => format!("{role}-{name}"),
+    }
 }
 
 fn ca_name(cluster: &ClusterId) -> String {
@@ -253,13 +278,13 @@ impl Ca {
         Err(bad("crt", &"no certificate in it belongs to ca.key"))
     }
 
-    /// A certificate that this CA issues: the stem of its file names, the certificate and its key.
+    /// A certificate that this CA issues, and its key.
     fn sign(
         &self,
         identity: &Identity,
         extra_sans: &[String],
         validity: std::time::Duration,
-    ) -> Result<(String, String, String), PkiError> {
+    ) -> Result<(String, String), PkiError> {
         let text = identity.to_string();
         let mut params = params(validity)?;
         params.not_after = params.not_after.min(self.expires);
@@ -272,7 +297,7 @@ impl Ca {
         params
             .subject_alt_names
             .push(SanType::URI(text.as_str().try_into().map_err(request)?));
-        let stem = match identity {
+        match identity {
             Identity::Node { id, .. } => {
                 params
                     .extended_key_usages
@@ -292,18 +317,17 @@ impl Ca {
                 {
                     params.subject_alt_names.push(alternative(name)?);
                 }
-                format!("node-{id}")
             }
             Identity::Person { .. } if !extra_sans.is_empty() => {
                 return Err(PkiError::Request(
                     "only a node can have further names".to_owned(),
                 ));
             }
-            Identity::Person { role, name, .. } => format!("{role}-{name}"),
-        };
+            Identity::Person { .. } => {}
+        }
         let key = KeyPair::generate().map_err(request)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(request)?;
-        Ok((stem, certificate.pem(), key.serialize_pem()))
+        Ok((certificate.pem(), key.serialize_pem()))
     }
 }
 
@@ -363,7 +387,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::tls::Role;
 
     fn node(cluster: &str, id: u64) -> Identity {
         Identity::Node {

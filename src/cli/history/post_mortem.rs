@@ -462,11 +462,14 @@ fn lost_writes(impacts: &[IncidentImpact]) -> String {
     for impact in impacts {
         for decision in &impact.decisions {
             if let Some(lost) = &decision.lost_writes {
-                let bound = match lost.bound_ms {
+                let mut bound = match lost.bound_ms {
                     None => "unknown".to_owned(),
                     Some(0) => "none".to_owned(),
                     Some(bound) => format!("those of the last {}", ms(bound)),
                 };
+                if let Some(late) = &lost.late {
+                    bound = format!("{bound}, and {}", late.detail);
+                }
                 rows.push([
                     impact.service.clone(),
                     describe(decision),
@@ -744,6 +747,7 @@ mod tests {
         };
         let measured = |bound_ms| {
             section(Some(LostWrites {
+                late: None,
                 bound_ms,
                 detail: String::new(),
             }))

@@ -371,7 +371,8 @@ impl Run<'_> {
 
         let has_news =
             !(preview.changes.is_empty() && preview.warnings.is_empty() && settings.is_empty())
-                || preview.consequences.is_some();
+                || preview.consequences.is_some()
+                || preview.failover_time.is_some();
         if screen.format == Output::Table && (has_news || self.arguments.dry_run) {
             screen
                 .out

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 
 use clap::Args;
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use serde::Serialize;
 
 use crate::local_probes::{LocalProbes, Tried, service_of};
@@ -128,6 +128,7 @@ pub(super) async fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result
             .map(|(values, name)| region(name, values, url))
             .collect(),
         remarks: vec![],
+        is_laravel: false,
     };
     screen.progress("trying probes from this machine")?;
     let (starter, tried) = best(urls.iter().map(with_url).collect(), urls.len() == 1).await?;
@@ -327,9 +328,17 @@ fn region(name: &RegionName, values: &Values, url: &Url) -> StarterRegion {
 }
 
 /// The first file whose probes pass at the primary. A later one that passes at the standby too would hide a sick standby.
-async fn best(starters: Vec<Starter>, is_given: bool) -> Result<(Starter, Vec<Tried>), Failure> {
-    let services: Vec<_> = starters.iter().map(service_of).collect::<Result<_, _>>()?;
+async fn best(
+    mut starters: Vec<Starter>,
+    is_given: bool,
+) -> Result<(Starter, Vec<Tried>), Failure> {
     let probes = LocalProbes::default();
+    let recognise = async |starter: &mut Starter| {
+        let first = &service_of(starter)?.regions[0].probes[0];
+        starter.is_laravel = probes.finds_laravel(first).await;
+        service_of(starter)
+    };
+    let services = try_join_all(starters.iter_mut().map(recognise)).await?;
     let results = join_all(services.iter().map(|service| probes.run(service))).await;
 
     let passing = results.iter().position(|tried| tried[0].failure.is_none());

@@ -43,6 +43,9 @@ pub(super) fn describe(preview: &PreviewServiceResponse, settings: &[SettingChan
         follows.moves.clear();
     }
     text += &consequences::describe(&follows);
+    if let Some(time) = &preview.failover_time {
+        let _ = writeln!(text, "  {}", printable(&time.detail));
+    }
     for warning in &preview.warnings {
         let _ = writeln!(text, "  warning: {}", printable(warning));
     }

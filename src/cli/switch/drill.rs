@@ -61,9 +61,11 @@ fn describe(report: &DrillReport) -> String {
         report.epoch,
         ms(report.took_ms)
     );
+    let wait = report.failover_time.as_ref();
     format!(
-        "{}\n{rehearsed}\n{}{}",
+        "{}\n{rehearsed}{}\n{}{}",
         printable(&report.conclusion),
+        wait.map_or(String::new(), |it| printable(&it.detail) + "\n"),
         findings(&report.findings),
         hints(&report.findings)
     )

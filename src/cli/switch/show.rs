@@ -92,7 +92,10 @@ pub(super) fn lost_writes(lost: &LostWrites) -> String {
         Some(0) => "none".to_owned(),
         Some(bound) => format!("at most those of {}", ms(bound)),
     };
-    format!("lost writes: {bound} ({})\n", printable(&lost.detail))
+    let late = lost.late.as_ref();
+    let late = late.map(|late| format!(", and {}", printable(&late.detail)));
+    let (detail, late) = (printable(&lost.detail), late.unwrap_or_default());
+    format!("lost writes: {bound} ({detail}){late}\n")
 }
 
 fn votes(regions: &[RegionEvidence]) -> String {
@@ -197,6 +200,7 @@ mod tests {
     fn an_unknown_bound_of_lost_writes_is_not_shown_as_a_number() {
         let text = |bound_ms, detail: &str| {
             lost_writes(&LostWrites {
+                late: None,
                 bound_ms,
                 detail: detail.to_owned(),
             })

@@ -102,6 +102,11 @@ impl Provider for Azure {
         Grade::A
     }
 
+    /// Usually within that time, says Microsoft.
+    fn publication_time(&self, _: &Record) -> Option<Duration> {
+        Some(Duration::from_mins(1))
+    }
+
     fn longest_request(&self) -> Duration {
         LONGEST_REQUEST
     }

@@ -29,9 +29,9 @@ struct Properties {
     aaaa: Option<Vec<Entry>>,
     #[serde(rename = "CNAMERecord", skip_serializing_if = "Option::is_none")]
     cname: Option<Entry>,
-    /// `{}` unless the set is an alias.
-    #[serde(rename = "targetResource", default, skip_serializing)]
-    target: Value,
+    /// Such as `targetResource` and `trafficManagementProfile`. They have an `id` if the set takes its values from there.
+    #[serde(flatten, skip_serializing)]
+    others: BTreeMap<String, Value>,
 }
 
 /// One value, such as `{"ipv4Address": "192.0.2.1"}`.
@@ -81,7 +81,7 @@ impl Found {
                 },
             ),
         };
-        if properties.target["id"].is_string() {
+        if properties.others.values().any(|it| it["id"].is_string()) {
             let message =
                 format!("{record} is an alias of an Azure resource, which a switch would remove");
             return Err(ProviderError::permanent(

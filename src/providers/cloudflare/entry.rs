@@ -50,6 +50,12 @@ impl Entry {
         self.proxied == Some(true)
     }
 
+    /// Whether nameservers answer with other values than its own: those of the proxy, or the addresses behind a CNAME.
+    pub(super) fn is_hidden(&self) -> bool {
+        let is_flattened = |settings: &Value| settings["flatten_cname"] == true;
+        self.proxied() || self.settings.as_ref().is_some_and(is_flattened)
+    }
+
     /// Whether it has this name and type. Does not rely on the filter of the API.
     pub(super) fn is_at(&self, name: &DomainName, rtype: &str) -> bool {
         self.rtype == rtype && is_name(&self.name, name)

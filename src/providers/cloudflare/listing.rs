@@ -102,10 +102,10 @@ impl Cloudflare {
         let entries = at(&record.name, &record.rtype.to_string())?;
         let fence_entries = at(&record.fence_name(), "TXT")?;
 
-        if entries.iter().any(Entry::proxied) {
-            self.notes().proxied.insert(record.clone());
+        if entries.iter().any(Entry::is_hidden) {
+            self.notes().hidden.insert(record.clone());
         } else {
-            self.notes().proxied.remove(record);
+            self.notes().hidden.remove(record);
         }
         let rrset = entry::rrset(record, &entries)
             .map_err(|error| ProviderError::unwritable(record, &error))?;

@@ -92,7 +92,8 @@ pub struct Cloudflare {
 /// What earlier reads have shown.
 #[derive(Debug, Default)]
 struct Notes {
-    proxied: BTreeSet<Record>,
+    /// The records whose values no nameserver answers.
+    hidden: BTreeSet<Record>,
     /// The zones that do not fit into one answer.
     large_zones: BTreeSet<DomainName>,
 }
@@ -268,9 +269,9 @@ impl Provider for Cloudflare {
     }
 
     fn publishes_values(&self, record: &Record) -> bool {
-        // Cloudflare answers a CNAME at the apex with its target's addresses, and a proxied record with its own.
+        // Cloudflare answers a CNAME at the apex with its target's addresses, whatever its settings say.
         let is_flattened = record.rtype == RecordType::Cname && record.name == record.zone;
-        !is_flattened && !self.notes().proxied.contains(record)
+        !is_flattened && !self.notes().hidden.contains(record)
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

@@ -24,6 +24,16 @@ pub(super) const ID_SEPARATOR: &str = ",";
 /// The value of `seconds_ahead` before OVH's clock was read.
 const UNKNOWN: i64 = i64::MIN;
 
+/// The messages of errors, in lower case, and the codes that come with them or not (github.com/ovh/python-ovh, issue 141).
+const CODES: [(&str, &str); 6] = [
+    ("not been granted", "NOT_GRANTED_CALL"),
+    ("out of time", "QUERY_TIME_OUT"),
+    ("invalid signature", "INVALID_SIGNATURE"),
+    ("application key", "INVALID_KEY"),
+    ("credential does not exist", "NOT_CREDENTIAL"),
+    ("credential is not valid", "INVALID_CREDENTIAL"),
+];
+
 /// The base URL of the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint(BaseUrl);
@@ -87,7 +97,7 @@ pub(super) enum CallError {
     Refused(Refusal),
 }
 
-/// OVH's error: `{"message","errorCode","httpCode","class"}` and `X-Ovh-QueryID`.
+/// OVH's error: `{"message","errorCode","httpCode","class"}` and `X-Ovh-QueryID`. The code may be missing.
 #[derive(Debug, Clone)]
 pub(super) struct Refusal {
     pub(super) status: u16,
@@ -310,17 +320,19 @@ impl Refusal {
         struct Body {
             message: String,
             #[serde(rename = "errorCode")]
-            code: String,
-            class: String,
+            code: Option<String>,
+            class: Option<String>,
         }
         // Gateways answer with HTML; then there is only the status.
         let body: Body = serde_json::from_slice(body).unwrap_or_default();
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let code = if body.code.is_empty() {
-            body.class
-        } else {
-            body.code
-        };
+        let message = body.message.to_lowercase();
+        let usual = CODES.iter().find(|(words, _)| message.contains(words));
+        let code = body.code.filter(|code| !code.is_empty());
+        let code = code
+            .or(usual.map(|(_, code)| (*code).to_owned()))
+            .or(body.class)
+            .unwrap_or_default();
         Self {
             status,
             code: excerpt(&code),
@@ -348,6 +360,14 @@ impl Refusal {
     /// Whether OVH itself says that the object does not exist. A gateway's page has no message.
     pub(super) fn is_missing(&self) -> bool {
         self.status == 404 && !self.message.is_empty()
+    }
+
+    /// Whether OVH itself forbids this call, and does not say that the credentials are wrong.
+    pub(super) fn lacks_right(&self) -> bool {
+        let of_credentials = ["INVALID_KEY", "NOT_CREDENTIAL", "INVALID_CREDENTIAL"];
+        self.status == 403
+            && !self.message.is_empty()
+            && !of_credentials.contains(&self.code.as_str())
     }
 
     /// What to do about the error; `None` if it may be temporary.

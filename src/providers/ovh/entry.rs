@@ -19,7 +19,7 @@ pub(super) struct Entry {
     #[serde(rename = "subDomain", default)]
     pub(super) sub_domain: Option<String>,
     pub(super) target: String,
-    /// Seconds; 0 is the provider's default.
+    /// Seconds; 0 is the zone's default.
     #[serde(default)]
     pub(super) ttl: Option<u32>,
 }
@@ -49,10 +49,12 @@ pub(super) struct Status {
     pub(super) errors: Option<Vec<String>>,
 }
 
-/// `GET /domain/zone/{zone}/soa`, of which the serial alone matters.
+/// `GET /domain/zone/{zone}/soa`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Soa {
     pub(super) serial: u64,
+    /// The TTL of entries without their own.
+    pub(super) ttl: Option<u32>,
 }
 
 /// The value of a target.
@@ -68,13 +70,19 @@ pub(super) fn value(
     RecordValue::parse(rtype, &absolute).map_err(|error| error.to_string())
 }
 
-/// The entries as an RRset; `None` if there are none. Their TTLs should be equal (RFC 2181 §5.2); the smallest counts.
+/// The entries as an RRset; `None` if there are none. Their TTLs should be equal (RFC 2181 §5.2). If not, a resolver
+/// may keep the highest.
 pub(super) fn rrset(
     rtype: RecordType,
     zone: &DomainName,
     entries: &[Entry],
+    default_ttl: u32,
 ) -> Result<Option<RrSet>, String> {
-    let Some(ttl) = entries.iter().map(Entry::ttl).min() else {
+    let published = |entry: &Entry| match entry.ttl() {
+        0 => default_ttl,
+        own => own,
+    };
+    let Some(ttl) = entries.iter().map(published).max() else {
         return Ok(None);
     };
     let values: BTreeSet<_> = entries

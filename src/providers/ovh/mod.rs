@@ -12,6 +12,7 @@ mod entry;
 pub mod fuzz;
 mod kind;
 mod load_balancer;
+mod notes;
 mod oauth2;
 mod optional_reads;
 mod permissions;
@@ -38,6 +39,7 @@ use crate::budget::{Budget, CheckPrice, Price, Prices};
 use client::{CallError, Client, Credentials};
 pub use client::{Endpoint, EndpointError};
 pub(crate) use kind::KIND;
+use notes::Notes;
 use optional_reads::RefusedReads;
 pub use permissions::policy;
 use quorate_base::secret::Secret;
@@ -101,8 +103,7 @@ pub struct Ovh {
     reads: ZoneCalls<Record, Result<Staged>>,
     writes: ZoneCalls<ConditionalWrite, Result<Receipt>>,
     refused_reads: RefusedReads,
-    /// How many servers each farm had at its last read.
-    farm_sizes: Mutex<BTreeMap<Record, u32>>,
+    notes: Mutex<Notes>,
     /// One lock per load balancer, held during a write.
     balancer_locks: Mutex<BTreeMap<DomainName, Arc<tokio::sync::Mutex<()>>>>,
     /// The fences that this node staged and has not published.
@@ -135,7 +136,7 @@ impl Ovh {
             reads: ZoneCalls::new(Gathering::BRIEF),
             writes: ZoneCalls::new(WRITES_GATHER),
             refused_reads: RefusedReads::default(),
-            farm_sizes: Mutex::default(),
+            notes: Mutex::default(),
             balancer_locks: Mutex::default(),
             unpublished: Mutex::default(),
             deploy_within: load_balancer::DEPLOY_WITHIN,
@@ -187,10 +188,8 @@ impl Ovh {
         Ok(Self::with_client(client.map_err(OvhError::Client)?))
     }
 
-    fn farm_sizes(&self) -> MutexGuard<'_, BTreeMap<Record, u32>> {
-        self.farm_sizes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+    fn notes(&self) -> MutexGuard<'_, Notes> {
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn unpublished(&self) -> MutexGuard<'_, BTreeMap<Record, Fence>> {
@@ -282,7 +281,7 @@ impl Provider for Ovh {
             }
         } else {
             // The farm, its list of servers, and each server. A farm that can fail over has two at least.
-            let read = 2 + self.farm_sizes().get(record).copied().unwrap_or(2);
+            let read = 2 + self.notes().farm_sizes.get(record).copied().unwrap_or(2);
             CheckPrice {
                 read,
                 rights: 2 * read + 1 + rules,
@@ -293,6 +292,11 @@ impl Provider for Ovh {
 
     fn grade(&self) -> Grade {
         Grade::C
+    }
+
+    /// 110 ± 100 s, as certbot's users have measured (its issue 9065).
+    fn publication_time(&self, record: &Record) -> Option<Duration> {
+        record.rtype.is_in_dns().then_some(Duration::from_secs(110))
     }
 
     fn longest_request(&self) -> Duration {

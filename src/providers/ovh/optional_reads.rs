@@ -34,17 +34,11 @@ impl Ovh {
         }
         let answer = self.get(path, &[]).await;
         if let Err(CallError::Refused(refusal)) = &answer
-            && self.lacks_right(refusal)
+            && refusal.lacks_right()
         {
             let refused = (Instant::now(), refusal.clone());
             self.refused_reads.recent().insert(path.to_owned(), refused);
         }
         answer
-    }
-
-    /// Whether OVH knows the credentials, and does not grant them this call.
-    pub(super) fn lacks_right(&self, refusal: &Refusal) -> bool {
-        refusal.code == "NOT_GRANTED_CALL"
-            || (refusal.status == 403 && self.client.is_service_account())
     }
 }

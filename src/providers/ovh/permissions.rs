@@ -119,7 +119,7 @@ impl Ovh {
         let path = format!("/domain/zone/{zone}/status");
         let status: Status = match self.get_optional(&path).await {
             Ok(status) => status,
-            Err(CallError::Refused(refusal)) if self.lacks_right(&refusal) => {
+            Err(CallError::Refused(refusal)) if refusal.lacks_right() => {
                 return Finding::unknown(
                     subject::ZONE,
                     format!("only a write can show whether OVH publishes {zone}: {refusal}"),
@@ -245,7 +245,7 @@ fn credential_finding(credential: &Credential) -> Finding {
 fn credential_error(error: CallError) -> Finding {
     match error {
         // OVH knows the key, but the key may not read its own rules.
-        CallError::Refused(refusal) if refusal.code == "NOT_GRANTED_CALL" => Finding::unknown(
+        CallError::Refused(refusal) if refusal.lacks_right() => Finding::unknown(
             subject::PERMISSIONS,
             "the consumer key may not read its own access rules",
             "grant it `GET /auth/currentCredential`, or compare its rules with `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`",

@@ -18,7 +18,7 @@
 //! * `refresh` publishes everything that is staged in the zone, including unpublished edits of other people to other
 //!   records. The API has no partial refresh and shows no difference. The provider checks only the record and its fence
 //!   just before. If people work in the zone, give the record a zone of its own.
-//! * OVH silently raises a TTL below 60 to 60, and replaces 0 by its own default. `normalize` says so before a write.
+//! * OVH silently raises a TTL below 60 to 60, and `normalize` says so before a write. A TTL of 0 reads as the zone's default.
 
 use futures::{StreamExt, stream};
 use reqwest::Method;
@@ -226,7 +226,10 @@ impl Ovh {
                     ..
                 } = rrset;
                 let body = json!({ "fieldType": field_type, "subDomain": sub_domain, "target": target, "ttl": ttl });
-                self.change(Method::POST, &path, Some(body)).await?;
+                let answer = self.change(Method::POST, &path, Some(body)).await?;
+                if let Ok(entry) = crate::json::decode(&answer) {
+                    self.notes().add_entry(entry);
+                }
             }
         }
         for entry in spare {
@@ -237,16 +240,15 @@ impl Ovh {
     }
 
     async fn update_entry(&self, path: &str, id: u64, target: &str, ttl: u32) -> Result<()> {
-        self.change(
-            Method::PUT,
-            &format!("{path}/{id}"),
-            Some(json!({ "target": target, "ttl": ttl })),
-        )
-        .await
+        let body = json!({ "target": target, "ttl": ttl });
+        self.change(Method::PUT, &format!("{path}/{id}"), Some(body))
+            .await?;
+        self.notes().change_entry(id, target, ttl);
+        Ok(())
     }
 
     /// Sends a call that stages or publishes. If a record no longer exists, somebody deleted it after the read.
-    async fn change(&self, method: Method, path: &str, body: Option<Value>) -> Result<()> {
+    async fn change(&self, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>> {
         match self
             .client
             .call(
@@ -257,7 +259,7 @@ impl Ovh {
             )
             .await
         {
-            Ok(_) => Ok(()),
+            Ok(answer) => Ok(answer),
             Err(CallError::Refused(refusal))
                 if refusal.is_missing() && path.contains("/record/") =>
             {
@@ -273,6 +275,7 @@ impl Ovh {
     pub(super) async fn refresh(&self, zone: &DomainName) -> Result<()> {
         self.change(Method::POST, &format!("/domain/zone/{zone}/refresh"), None)
             .await
+            .map(drop)
     }
 
     /// Fails if OVH reports an error in the zone that it should publish. If OVH does not answer, that is no error: the

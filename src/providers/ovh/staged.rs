@@ -1,11 +1,13 @@
 //! Reads what is staged in a zone. Records that wait at the same time share the calls.
 
+use std::slice;
+
 use futures::future::{join, join_all, try_join_all};
 use serde::Deserialize;
 
 use super::Ovh;
 use super::client::{CallError, ID_SEPARATOR};
-use super::entry::{self, Entry};
+use super::entry::{self, Entry, Soa};
 use crate::http::CallKind;
 use crate::{FenceReading, ProviderError, Reading, Result};
 use quorate_rules::{DomainName, Record};
@@ -16,6 +18,8 @@ const IDS_PER_CALL: usize = 100;
 pub(super) const CALLS_BY_NAME: u32 = 4;
 /// The most records of one name and type that are read: more than any RRset that fails over has.
 const ENTRIES_LIMIT: usize = 100;
+/// The default TTL that is assumed for a zone whose own was never read, in seconds.
+const ASSUMED_TTL: u32 = 3600;
 
 /// How the API addresses one RRset.
 #[derive(Debug)]
@@ -71,10 +75,11 @@ impl Ovh {
     /// Reads each record and its fence. All are in one zone.
     pub(super) async fn staged_together(&self, records: Vec<Record>) -> Vec<Result<Staged>> {
         match self.whole_zone(&records).await {
-            Ok(Some(entries)) => records
-                .iter()
-                .map(|record| select(record, &entries))
-                .collect(),
+            Ok(Some(entries)) => {
+                let default_ttl = self.default_ttl(&records, &entries).await;
+                let select = |record| select(record, &entries, default_ttl);
+                records.iter().map(select).collect()
+            }
             Ok(None) => join_all(records.iter().map(|record| self.staged_by_name(record))).await,
             Err(error) => records.iter().map(|_| Err(error.clone())).collect(),
         }
@@ -117,7 +122,30 @@ impl Ovh {
     async fn staged_by_name(&self, record: &Record) -> Result<Staged> {
         let (at, fence_at) = paths(record)?;
         let (entries, fences) = join(self.entries(&at), self.entries(&fence_at)).await;
-        select(record, &[entries?, fences?].concat())
+        let entries = [entries?, fences?].concat();
+        let default_ttl = self.default_ttl(slice::from_ref(record), &entries).await;
+        select(record, &entries, default_ttl)
+    }
+
+    /// What a TTL of 0 means in the zone of these records. OVH is asked only if one of them has it, and no switch fails for want of
+    /// the answer.
+    async fn default_ttl(&self, records: &[Record], entries: &[Entry]) -> u32 {
+        let has_default = |record: &&Record| {
+            let is_own = |entry: &Entry| {
+                paths(record).is_ok_and(|(at, _)| entry.is_at(&at.sub_domain, &at.field_type))
+            };
+            entries.iter().any(|it| it.ttl() == 0 && is_own(it))
+        };
+        let Some(Record { zone, .. }) = records.iter().find(has_default) else {
+            return ASSUMED_TTL;
+        };
+        let path = format!("/domain/zone/{zone}/soa");
+        let soa = self.get_optional::<Soa>(&path).await;
+        let mut notes = self.notes();
+        if let Some(ttl @ 1..) = soa.ok().and_then(|soa| soa.ttl) {
+            notes.default_ttls.insert(zone.clone(), ttl);
+        }
+        notes.default_ttls.get(zone).copied().unwrap_or(ASSUMED_TTL)
     }
 
     /// Reads the staged records of one name and type.
@@ -145,15 +173,17 @@ impl Ovh {
                 format!("remove all but a few; more than {ENTRIES_LIMIT} are not read"),
             ));
         }
-        let paths: Vec<_> = ids.iter().map(|id| format!("{path}/{id}")).collect();
-        let entries = try_join_all(paths.iter().map(|path| self.get::<Entry>(path, &[])))
-            .await
-            .map_err(|error| match error {
-                CallError::Refused(refusal) if refusal.status == 404 => ProviderError::transient(
-                    format!("a record was deleted during the read: {refusal}"),
-                ),
-                other => failed(other),
-            })?;
+        let read = async |id: u64| match self.get::<Entry>(&format!("{path}/{id}"), &[]).await {
+            // For a while, OVH can list a new record and not show it.
+            Err(CallError::Refused(refusal)) if refusal.status == 404 => {
+                self.notes().new_entry(id).ok_or_else(|| {
+                    let why = format!("a record is new, or was deleted during the read: {refusal}");
+                    ProviderError::transient(why)
+                })
+            }
+            answer => answer.map_err(failed),
+        };
+        let entries = try_join_all(ids.into_iter().map(read)).await?;
         Ok(entries
             .into_iter()
             .filter(|entry| entry.is_at(sub_domain, field_type))
@@ -162,7 +192,7 @@ impl Ovh {
 }
 
 /// The record and its fence among these entries. A wildcard is an entry of its own, and stands for no other name here.
-fn select(record: &Record, all: &[Entry]) -> Result<Staged> {
+fn select(record: &Record, all: &[Entry], default_ttl: u32) -> Result<Staged> {
     let at = |path: RecordPath<'_>| -> Vec<Entry> {
         let found = all
             .iter()
@@ -172,7 +202,7 @@ fn select(record: &Record, all: &[Entry]) -> Result<Staged> {
     let (record_at, fence_at) = paths(record)?;
     let entries = at(record_at);
     let fence_entries = at(fence_at);
-    let rrset = entry::rrset(record.rtype, &record.zone, &entries);
+    let rrset = entry::rrset(record.rtype, &record.zone, &entries, default_ttl);
     let rrset = rrset.map_err(|error| ProviderError::unwritable(record, &error))?;
     let fence = FenceReading::from_texts(
         fence_entries

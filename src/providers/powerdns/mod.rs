@@ -360,6 +360,11 @@ impl Provider for PowerDns {
         Some(&self.meter.budget)
     }
 
+    /// The server answers what it has accepted.
+    fn publication_time(&self, _: &Record) -> Option<Duration> {
+        Some(Duration::ZERO)
+    }
+
     fn longest_request(&self) -> Duration {
         LONGEST_REQUEST
     }

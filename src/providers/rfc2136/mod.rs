@@ -458,6 +458,11 @@ impl Provider for Rfc2136 {
     }
 
     /// The server answers an update once it has applied it, and nothing is pending after that.
+    /// The server answers what it has accepted.
+    fn publication_time(&self, _: &Record) -> Option<Duration> {
+        Some(Duration::ZERO)
+    }
+
     fn longest_request(&self) -> Duration {
         self.timeout
     }

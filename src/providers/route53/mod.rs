@@ -426,6 +426,11 @@ impl Provider for Route53 {
         Grade::A
     }
 
+    /// Usually within that time, says AWS.
+    fn publication_time(&self, _: &Record) -> Option<Duration> {
+        Some(Duration::from_mins(1))
+    }
+
     fn longest_request(&self) -> Duration {
         LONGEST_REQUEST
     }

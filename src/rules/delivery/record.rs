@@ -5,6 +5,8 @@
 //!                ▲──────────┴───────────┘ a new decision
 //! ```
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::decision::evidence::NameserverLine;
@@ -36,6 +38,8 @@ pub enum RecordReport {
     FenceAhead(Epoch),
     /// The TTL came back higher than it was written; `None` once it does not. From version 1 on.
     HighTtl(Option<HighTtl>),
+    /// How long its provider usually needs to publish; `None` if that is no time worth knowing. From version 2 on.
+    PublicationTime(Option<Duration>),
 }
 
 /// What a person or another program made of a record.
@@ -109,6 +113,8 @@ pub struct RecordDelivery {
     /// It outlasts a decision, because the next write most likely gets the same TTL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     high_ttl: Option<HighTtl>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    publication_time: Option<Duration>,
 }
 
 impl RecordDelivery {
@@ -127,6 +133,7 @@ impl RecordDelivery {
             restored: None,
             fence_ahead: None,
             high_ttl: None,
+            publication_time: None,
         }
     }
 
@@ -203,6 +210,7 @@ impl RecordDelivery {
             RecordReport::Answers(lines) => self.take_answers(lines, now),
             RecordReport::FenceAhead(epoch) => self.fence_ahead = Some(*epoch),
             RecordReport::HighTtl(ttl) => self.high_ttl.clone_from(ttl),
+            RecordReport::PublicationTime(time) => self.publication_time = *time,
         }
     }
 
@@ -301,6 +309,11 @@ impl RecordDelivery {
 
     pub fn high_ttl(&self) -> Option<&HighTtl> {
         self.high_ttl.as_ref()
+    }
+
+    /// How long its provider usually needs to publish.
+    pub fn publication_time(&self) -> Option<Duration> {
+        self.publication_time
     }
 
     pub(crate) fn behind_since(&self) -> Option<LogTime> {

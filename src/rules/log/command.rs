@@ -209,6 +209,14 @@ pub enum Action {
         freeze: Freeze,
         lasts: Duration,
     },
+    /// As [`Action::FreezeFor`], and it leaves somebody else's freeze alone. From version 2 on.
+    FreezeOwn {
+        service: ServiceName,
+        freeze: Freeze,
+        lasts: Duration,
+    },
+    /// Ends only a timed freeze that was set under this name. From version 2 on.
+    UnfreezeOwn { service: ServiceName, by: String },
     /// Notices begin and end. One entry has many, so that they do not compete with the failover that they are about.
     Notices(Vec<NoticeChange>),
     /// The steps that the switch of `epoch` began go on.
@@ -348,6 +356,18 @@ impl Action {
                 service: service.clone(),
                 reason: freeze.reason.to_string(),
                 lasts: Some(*lasts),
+            },
+            Self::FreezeOwn {
+                service,
+                freeze,
+                lasts,
+            } => AuditAction::Freeze {
+                service: Some(service.clone()),
+                reason: freeze.reason.to_string(),
+                lasts: Some(*lasts),
+            },
+            Self::UnfreezeOwn { service, .. } => AuditAction::Unfreeze {
+                service: Some(service.clone()),
             },
             Self::Drain {
                 region,

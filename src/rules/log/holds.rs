@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::sentence::Sentence;
 use crate::log::refusal::Refusal;
-use crate::model::names::{LogTime, RegionName, millis};
+use crate::model::names::{LogTime, RegionName, ServiceName, millis};
 use crate::model::service::LONGEST_TIME;
 use crate::model::stamp::Stamp;
 
@@ -106,4 +106,13 @@ pub struct Freeze {
     /// When it ends by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Deadline>,
+}
+
+impl Freeze {
+    pub(crate) fn refuse_change(&self, service: &ServiceName) -> Refusal {
+        Refusal::FrozenByOther {
+            service: service.clone(),
+            by: self.by.clone(),
+        }
+    }
 }

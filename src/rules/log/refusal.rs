@@ -141,6 +141,8 @@ pub enum Refusal {
         "the cluster was restored, and that freeze must not end by itself: check the services, then run `quoratectl unfreeze`"
     )]
     RestoreUnconfirmed,
+    #[error("{service} is frozen by {by}, and only an operator can change that")]
+    FrozenByOther { service: ServiceName, by: String },
     #[error("this change is not due")]
     NotDue,
     #[error(

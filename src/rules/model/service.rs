@@ -581,7 +581,8 @@ pub struct Policy {
     pub max_gate_hold: Option<Duration>,
     /// What to do about a record that was changed outside Quorate.
     pub drift: DriftPolicy,
-    /// How long after a decision its nameservers may answer something else before that is an alarm; `None`: a minute.
+    /// How long after a decision its nameservers may answer something else before that is an alarm; `None`: it follows from
+    /// the provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_publication: Option<Duration>,
     /// Whether a switch is over once the providers hold it, because no nameserver that the nodes reach shows the records.
@@ -637,9 +638,12 @@ impl Policy {
         })
     }
 
-    /// How long after a decision its nameservers may answer something else before that is an alarm.
-    pub fn publication_limit(&self) -> Duration {
-        self.max_publication.unwrap_or(PUBLICATION_LIMIT)
+    /// How long after a decision the nameservers may answer something else before that is an alarm. `usual` is what their provider
+    /// needs. OVH's users have measured up to twice that.
+    pub fn publication_limit(&self, usual: Option<Duration>) -> Duration {
+        let of_provider = usual.unwrap_or_default().saturating_mul(3);
+        self.max_publication
+            .unwrap_or(PUBLICATION_LIMIT.max(of_provider))
     }
 
     /// The time between two probes while no site knows yet whether a failure lasts.

@@ -149,6 +149,16 @@ impl Version {
         self >= Self::V2
     }
 
+    /// Whether the log can say how long a provider needs to publish.
+    pub fn logs_publication_times(self) -> bool {
+        self >= Self::V2
+    }
+
+    /// Whether a freeze can leave those of others alone.
+    pub fn has_own_freezes(self) -> bool {
+        self >= Self::V2
+    }
+
     /// Whether a node's self-check says that it has no public port.
     pub fn reports_public_ports(self) -> bool {
         self >= Self::V2

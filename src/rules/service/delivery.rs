@@ -1,6 +1,7 @@
 //! How the leader's reports about records change a service: its switch becomes written, and then observed.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::decision::cause::Cause;
 use crate::decision::evidence::NameserverLine;
@@ -202,9 +203,16 @@ impl ServiceState {
         Ok(Response::Done)
     }
 
+    /// For how long a record may be behind the decision.
+    pub fn publication_limit(&self, record: &Record) -> Duration {
+        let known = self.delivery.record(record);
+        let usual = known.and_then(RecordDelivery::publication_time);
+        self.config().policy.publication_limit(usual)
+    }
+
     /// Whether a record has been behind the decision for longer than the policy allows.
     pub fn is_late(&self, record: &RecordDelivery, now: LogTime) -> bool {
-        let limit = self.config().policy.publication_limit();
+        let limit = self.publication_limit(record.record());
         record
             .behind_since()
             .is_some_and(|since| now >= since.after(limit))

@@ -192,6 +192,12 @@ impl State {
                 freeze,
                 lasts,
             } => self.freeze_for(stamp, service.as_ref(), freeze, *lasts),
+            Action::FreezeOwn {
+                service,
+                freeze,
+                lasts,
+            } => self.freeze_own(stamp, service, freeze, *lasts),
+            Action::UnfreezeOwn { service, by } => self.unfreeze_own(service, by),
             Action::Drain {
                 region,
                 by,

@@ -130,6 +130,41 @@ impl State {
         Ok(Response::Done)
     }
 
+    /// Somebody else's freeze serves as well, if it lasts long enough.
+    pub(super) fn freeze_own(
+        &mut self,
+        stamp: Stamp,
+        name: &ServiceName,
+        freeze: &Freeze,
+        lasts: Duration,
+    ) -> Result<Response, Refusal> {
+        let end = stamp.at.after(lasts);
+        match self.freeze_of_other(name, &freeze.by) {
+            None => self.freeze_for(stamp, Some(name), freeze, lasts),
+            Some(other) if other.until.is_none_or(|until| until.at >= end) => {
+                Ok(Response::Unchanged)
+            }
+            Some(other) => Err(other.refuse_change(name)),
+        }
+    }
+
+    pub(super) fn unfreeze_own(
+        &mut self,
+        name: &ServiceName,
+        by: &str,
+    ) -> Result<Response, Refusal> {
+        match self.freeze_of_other(name, by) {
+            None => Ok(Response::done_if(self.service_mut(name)?.holds.unfreeze())),
+            Some(other) => Err(other.refuse_change(name)),
+        }
+    }
+
+    /// A freeze without an end is an operator's or Quorate's, whatever name it has.
+    fn freeze_of_other(&self, name: &ServiceName, by: &str) -> Option<&Freeze> {
+        let freeze = self.services.get(name)?.frozen()?;
+        (freeze.by != by || freeze.until.is_none()).then_some(freeze)
+    }
+
     /// Ends the drains and freezes whose time is over.
     pub(crate) fn pass_deadlines(&mut self) {
         let now = self.log_time;

@@ -3,7 +3,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_rules::{Action, Record, RegionName, ServiceName, ServiceState, TargetName};
+use quorate_rules::{
+    Action, ENDLESS, Record, RegionName, ServiceName, ServiceState, Switch, TargetName, millis,
+};
 
 use crate::state::ClusterState;
 
@@ -51,6 +53,21 @@ impl ClusterState {
             return Some(Duration::from_secs(self.resolver_seconds(service).into()));
         }
         Some(self.time_in_caches(name, &target).unwrap_or_default())
+    }
+
+    /// For how long after a decision users could get the region that it left. `None` while a nameserver may answer that region, and
+    /// once it is forgotten.
+    pub fn time_to_leave(&self, service: &ServiceState, switch: &Switch) -> Option<Duration> {
+        let target = TargetName {
+            region: switch.from.clone()?,
+            server: None,
+        };
+        let age = self.present_stamp().since(switch.authorised);
+        let decided = self.moment().elapsed.saturating_sub(millis(age));
+        let caches = self.incidents.caches.get(&service.config().name)?;
+        let times = caches.times_of(&target);
+        let span = times.iter().find(|span| span.contains(&decided))?;
+        (span.end != ENDLESS).then(|| Duration::from_millis(span.end - decided))
     }
 
     /// What the leader logs after it has read this TTL in a record. `None` if the state knows enough.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_rules::{
-    Cause, Intent, LagBound, Procedure, RegionName, RuleResult, ServiceState, Switch,
+    Cause, Intent, Lag, LagBound, Procedure, RegionName, RuleResult, ServiceState, Switch,
 };
 
 use crate::state::ClusterState;
@@ -48,6 +48,14 @@ impl ClusterState {
             gates: vec![],
             lost_writes: switch.lost_writes().cloned(),
         }
+    }
+
+    /// Whether the old region can write to its table after a switch to `to`, and `to` may never get that.
+    pub fn risks_late_writes(&self, service: &ServiceState, to: &RegionName) -> bool {
+        let region = service.config().region(to);
+        let sample = service.replication_samples().get(to);
+        region.is_some_and(|region| region.dynamodb.is_some())
+            && sample.is_none_or(|logged| logged.sample.lag != Lag::Strong)
     }
 
     fn present_stakes(&self, service: &ServiceState, intent: &Intent) -> Stakes {

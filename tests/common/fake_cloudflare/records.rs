@@ -16,6 +16,7 @@ pub struct FakeRecord {
     pub proxied: bool,
     pub comment: Value,
     pub tags: Value,
+    pub settings: Value,
     pub meta: Value,
 }
 
@@ -98,7 +99,9 @@ fn carry_out(body: &Value, state: &mut State) -> Result<Value, Refused> {
         }
         Ok(at)
     };
-    let mut done = json!({ "deletes": [], "patches": [], "puts": [], "posts": [] });
+    // A list that is not used is `null` (the answers that Shopify's record_store has recorded).
+    let list = |key: &str| (!items(key).is_empty()).then(|| json!([]));
+    let mut done = json!({ "deletes": list("deletes"), "patches": list("patches"), "puts": list("puts"), "posts": list("posts") });
     let mut say = |key: &str, record: &FakeRecord| {
         done[key]
             .as_array_mut()
@@ -205,6 +208,7 @@ pub(super) fn made(body: &Value, state: &mut State) -> Result<FakeRecord, Refuse
         proxied,
         comment: body["comment"].clone(),
         tags,
+        settings: body.get("settings").cloned().unwrap_or(json!({})),
         meta: body.get("meta").cloned().unwrap_or(json!({})),
     })
 }
@@ -213,6 +217,6 @@ fn shown(record: &FakeRecord) -> Value {
     json!({
         "id": record.id, "type": record.rtype, "name": record.name, "content": record.content, "ttl": record.ttl,
         "proxied": record.proxied, "proxiable": record.rtype != "TXT", "comment": record.comment, "tags": record.tags,
-        "settings": {}, "meta": record.meta, "created_on": "2026-01-01T00:00:00Z", "modified_on": "2026-01-01T00:00:00Z",
+        "settings": record.settings, "meta": record.meta, "created_on": "2026-01-01T00:00:00Z", "modified_on": "2026-01-01T00:00:00Z",
     })
 }

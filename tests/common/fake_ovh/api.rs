@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
@@ -89,7 +89,11 @@ async fn handle(
     let carry_out = || {
         let mut state = state.lock().expect("no panic under the lock");
         state.caller = caller;
-        answer(&call, &mut state)
+        let (status, mut body) = answer(&call, &mut state);
+        if let Some(error) = body.as_object_mut().filter(|_| state.habits.omits_codes) {
+            error.retain(|key, _| !["errorCode", "httpCode"].contains(&key.as_str()));
+        }
+        (status, body)
     };
     let html = |status, applied: bool| {
         if applied {
@@ -446,10 +450,14 @@ fn in_zone(call: &Call<'_>, state: &mut State, name: &str, rest: &[&str]) -> Ans
             done
         }
         ("GET", ["soa"]) => {
-            let serial = state.zones[name].serial;
+            let Zone {
+                serial,
+                default_ttl,
+                ..
+            } = state.zones[name];
             (
                 200,
-                json!({ "serial": serial, "ttl": 3600, "refresh": 3600, "expire": 604_800, "nxDomainTtl": 300,
+                json!({ "serial": serial, "ttl": default_ttl, "refresh": 3600, "expire": 604_800, "nxDomainTtl": 300,
                           "server": "dns200.anycast.me.", "email": "tech.ovh.net." }),
             )
         }
@@ -457,9 +465,10 @@ fn in_zone(call: &Call<'_>, state: &mut State, name: &str, rest: &[&str]) -> Ans
             let zone = &state.zones[name];
             // A healthy zone has `null` here (the answers that dns-lexicon has recorded).
             let errors = (!zone.errors.is_empty()).then_some(&zone.errors);
+            let is_deployed = zone.errors.is_empty() && zone.served() == zone.published;
             (
                 200,
-                json!({ "isDeployed": zone.errors.is_empty(), "errors": errors, "warnings": null }),
+                json!({ "isDeployed": is_deployed, "errors": errors, "warnings": null }),
             )
         }
         _ => error(404, "", "Got an invalid (or empty) URL"),
@@ -480,8 +489,12 @@ fn with_record(
     act: impl FnOnce(u64, &mut FakeRecord) -> Answer,
 ) -> Answer {
     let record = id.parse().ok().and_then(|id: u64| {
-        let record = state.zones.get_mut(zone)?.staged.get_mut(&id)?;
-        Some((id, record))
+        let zone = state.zones.get_mut(zone)?;
+        let is_hidden = zone
+            .hidden
+            .get(&id)
+            .is_some_and(|until| Instant::now() < *until);
+        Some((id, zone.staged.get_mut(&id).filter(|_| !is_hidden)?))
     });
     record.map_or_else(
         || error(404, "", "This service does not exist"),
@@ -548,6 +561,8 @@ fn create(call: &Call<'_>, state: &mut State, name: &str) -> Answer {
         ttl: floor(body.get("ttl").and_then(Value::as_u64)),
     };
     let answer = shown(name, &record);
+    let shown_at = Instant::now() + state.habits.hides_new;
+    zone.hidden.insert(record.id, shown_at);
     zone.staged.insert(record.id, record);
     (200, answer)
 }

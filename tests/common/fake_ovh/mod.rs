@@ -2,8 +2,9 @@
 //! process of the test.
 //!
 //! It has OVH's difficult parts: edits are staged until `refresh` publishes everybody's, a TTL below 60 silently
-//! becomes 60, the filters of `GET record` are patterns, and there are no conditions. Each call can get a fault. Its
-//! nameserver answers with the published records, so `dig @fake.dns` shows what clients get.
+//! becomes 60, 0 is the zone's default, the filters of `GET record` are patterns, and there are no conditions. Each call can
+//! get a fault, and [`Habits`] makes it as slow and terse as users report. Its nameserver answers with the published records,
+//! so `dig @fake.dns` shows what clients get.
 //!
 //! It shares no code with the client under test; python-ovh, OVH's own client, passes against it
 //! (`ovh_client_check.py`).
@@ -16,7 +17,7 @@ mod nameserver;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::{net::TcpListener, task::JoinHandle};
 
@@ -57,6 +58,17 @@ pub enum Fault {
     Switch { server: u64, active: bool },
 }
 
+/// What the real service does at times.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Habits {
+    /// How long the nameserver goes on answering the zone before a refresh (certbot's issue 9065).
+    pub publication: Duration,
+    /// For how long a new record is listed, and reads as missing (OVH's Terraform provider).
+    pub hides_new: Duration,
+    /// Errors have only `class` and `message` (python-ovh's issue 141).
+    pub omits_codes: bool,
+}
+
 /// A record: staged or published.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FakeRecord {
@@ -71,6 +83,12 @@ pub struct FakeRecord {
 struct Zone {
     staged: BTreeMap<u64, FakeRecord>,
     published: Vec<FakeRecord>,
+    /// What the nameserver answers, from when on.
+    served: Vec<(Instant, Vec<FakeRecord>)>,
+    /// Until when each new record reads as missing.
+    hidden: BTreeMap<u64, Instant>,
+    /// What a TTL of 0 means.
+    default_ttl: u32,
     serial: u64,
     /// The errors in `status`. While there are any, `refresh` succeeds and publishes nothing.
     errors: Vec<String>,
@@ -78,7 +96,18 @@ struct Zone {
     least_ttl: u32,
 }
 
+impl Zone {
+    fn served(&self) -> &[FakeRecord] {
+        let due = self
+            .served
+            .iter()
+            .rfind(|(from, _)| *from <= Instant::now());
+        due.map_or(&[], |(_, records)| records)
+    }
+}
+
 struct State {
+    habits: Habits,
     zones: BTreeMap<String, Zone>,
     balancers: BTreeMap<String, Balancer>,
     /// How many seconds the fake's clock is ahead of the machine's.
@@ -127,6 +156,11 @@ impl FakeOvh {
 
     /// The same on an address that clients in other namespaces reach.
     pub async fn start_on(ip: Ipv4Addr, zone: &str) -> Self {
+        Self::start_at(ip, 0, zone).await
+    }
+
+    /// The same with this port for the nameserver.
+    pub async fn start_at(ip: Ipv4Addr, dns_port: u16, zone: &str) -> Self {
         let grants = ["GET", "PUT", "POST", "DELETE"]
             .map(|method| (method.to_owned(), "/*".to_owned()))
             .into();
@@ -134,10 +168,12 @@ impl FakeOvh {
             zone.to_owned(),
             Zone {
                 serial: 2_026_010_101,
+                default_ttl: 3600,
                 ..Zone::default()
             },
         )]);
         let state: Shared = Arc::new(Mutex::new(State {
+            habits: Habits::default(),
             zones,
             balancers: BTreeMap::new(),
             skew: 0,
@@ -155,7 +191,7 @@ impl FakeOvh {
         }));
         let listener = TcpListener::bind((ip, 0)).await.expect("a port");
         let http = listener.local_addr().expect("its address");
-        let (udp, tcp) = nameserver::bind(ip).await;
+        let (udp, tcp) = nameserver::bind(ip, dns_port).await;
         let dns = udp.local_addr().expect("its address");
         let tasks = vec![
             tokio::spawn(api::serve(listener, Arc::clone(&state))),
@@ -177,6 +213,14 @@ impl FakeOvh {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("no panic under the lock")
+    }
+
+    pub fn set_habits(&self, habits: Habits) {
+        self.state().habits = habits;
+    }
+
+    pub fn set_default_ttl(&self, zone: &str, ttl: u32) {
+        self.state().zones.get_mut(zone).unwrap().default_ttl = ttl;
     }
 
     /// From now on, an update raises a lower TTL to this one.
@@ -417,10 +461,14 @@ impl Mirror {
 
 fn publish(state: &mut State, zone: &str) {
     let by = (Instant::now(), state.caller);
+    let due = Instant::now() + state.habits.publication;
     let zone = state.zones.get_mut(zone).expect("the zone");
     if zone.errors.is_empty() {
         zone.published = zone.staged.values().cloned().collect();
         zone.serial += 1;
+        let outdated = zone.served.iter().rposition(|(from, _)| *from <= by.0);
+        zone.served.drain(..outdated.unwrap_or(0));
+        zone.served.push((due, zone.published.clone()));
         let set = zone.published.clone();
         state.published_sets.push(set);
         state.published_at.push(by);

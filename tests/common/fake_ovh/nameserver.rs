@@ -9,12 +9,9 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 use super::{FakeRecord, Shared, Zone};
 
-/// The TTL that replaces 0.
-const DEFAULT_TTL: u32 = 3600;
-
-pub async fn bind(ip: Ipv4Addr) -> (UdpSocket, TcpListener) {
+pub async fn bind(ip: Ipv4Addr, port: u16) -> (UdpSocket, TcpListener) {
     for _ in 0..100 {
-        let tcp = TcpListener::bind((ip, 0)).await.expect("a port");
+        let tcp = TcpListener::bind((ip, port)).await.expect("a port");
         if let Ok(udp) = UdpSocket::bind(tcp.local_addr().expect("its address")).await {
             return (udp, tcp);
         }
@@ -82,7 +79,7 @@ fn fill(answer: &mut Message, query: &Query, name: &str, zone: &str, content: &Z
         .unwrap_or_default()
         .trim_end_matches('.');
     let at_name: Vec<_> = content
-        .published
+        .served()
         .iter()
         .filter(|record| record.sub_domain.eq_ignore_ascii_case(relative))
         .collect();
@@ -93,7 +90,7 @@ fn fill(answer: &mut Message, query: &Query, name: &str, zone: &str, content: &Z
         }
         if let Some(data) = data(record, zone) {
             let ttl = if record.ttl == 0 {
-                DEFAULT_TTL
+                content.default_ttl
             } else {
                 record.ttl
             };
@@ -134,6 +131,7 @@ fn data(record: &FakeRecord, zone: &str) -> Option<RData> {
         "CNAME" => RData::CNAME(rdata::CNAME(
             Name::from_ascii(format!("{target}.{zone}.")).ok()?,
         )),
+        "NS" => RData::NS(rdata::NS(Name::from_ascii(target).ok()?)),
         "TXT" => RData::TXT(rdata::TXT::try_from(target.trim_matches('"').to_owned()).unwrap()),
         _ => return None,
     })

@@ -77,10 +77,10 @@ fn staged(rtype: RecordType, entries: Vec<Entry>) {
             .filter(|entry| entry.is_at("www", "A"))
             .count(),
     );
-    let before = entry::rrset(rtype, &record.zone, &entries);
+    let before = entry::rrset(rtype, &record.zone, &entries, 3600);
     if let Ok(entries) = canonical(&record, entries) {
         assert_eq!(
-            entry::rrset(rtype, &record.zone, &entries),
+            entry::rrset(rtype, &record.zone, &entries, 3600),
             before,
             "another spelling is the same RRset"
         );

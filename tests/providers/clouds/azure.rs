@@ -163,15 +163,21 @@ async fn an_empty_set_is_filled_and_keeps_its_metadata_but_an_alias_stays() {
             .retryable()
     );
 
-    fake.put_raw(
-        WWW,
-        "A",
-        json!({ "TTL": 60, "targetResource": { "id": "/subscriptions/1/address" } }),
-    );
-    assert_has(
-        &complaints(&*provider, &www()).await,
-        &["Fail record", "is an alias"],
-    );
+    for link in ["targetResource", "trafficManagementProfile"] {
+        fake.put_raw(
+            WWW,
+            "A",
+            json!({ "TTL": 60, link: { "id": "/subscriptions/1/other" } }),
+        );
+        assert_has(
+            &complaints(&*provider, &www()).await,
+            &["Fail record", "is an alias"],
+        );
+        assert!(
+            switch(&*provider, &www(), &[US], 2).await.is_err(),
+            "{link}"
+        );
+    }
 }
 
 #[tokio::test]

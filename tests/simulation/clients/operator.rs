@@ -145,15 +145,11 @@ impl Attempt<'_> {
                     })
                     .await,
             ),
-            Command::Freeze(scope) => self.freeze(scope, None).await,
-            Command::FreezeFor(scope, time) => self.freeze(scope, Some(time.0)).await,
-            Command::Unfreeze(scope) => json(
-                admin
-                    .unfreeze(pb::UnfreezeRequest {
-                        service: service_of(scope),
-                    })
-                    .await,
-            ),
+            Command::Freeze(scope) => self.freeze(scope, None, false).await,
+            Command::FreezeFor(scope, time) => self.freeze(scope, Some(time.0), false).await,
+            Command::Hold(app, time) => self.freeze(app.into(), Some(time.0), true).await,
+            Command::Unfreeze(scope) => self.unfreeze(scope, false).await,
+            Command::Release(app) => self.unfreeze(app.into(), true).await,
             Command::Drain(region) => self.drain(region, None).await,
             Command::DrainFor(region, time) => self.drain(region, Some(time.0)).await,
             Command::Undrain(region) => json(
@@ -320,16 +316,25 @@ impl Attempt<'_> {
                 ..Default::default()
             })
             .await?;
-        Ok(Answer::Applied(preview))
+        Ok(Answer::Applied(Box::new(preview)))
     }
 
-    async fn freeze(mut self, scope: Scope, for_ms: Option<u64>) -> Reply<Answer> {
+    async fn freeze(mut self, scope: Scope, for_ms: Option<u64>, only_own: bool) -> Reply<Answer> {
         let request = pb::FreezeRequest {
             service: service_of(scope),
             reason: self.reason,
             for_ms,
+            only_own,
         };
         json(self.admin.freeze(request).await)
+    }
+
+    async fn unfreeze(mut self, scope: Scope, only_own: bool) -> Reply<Answer> {
+        let request = pb::UnfreezeRequest {
+            service: service_of(scope),
+            only_own,
+        };
+        json(self.admin.unfreeze(request).await)
     }
 
     async fn drain(mut self, region: Region, for_ms: Option<u64>) -> Reply<Answer> {

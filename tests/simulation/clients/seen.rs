@@ -78,7 +78,7 @@ pub struct Call {
 #[derive(Debug)]
 pub enum Answer {
     Done,
-    Applied(pb::PreviewServiceResponse),
+    Applied(Box<pb::PreviewServiceResponse>),
     /// With the rule by which `explain` had called it blocked, or its other reason.
     Switched {
         epoch: u64,

@@ -64,6 +64,8 @@ pub const TEMPLATES: &[(u64, &str)] = &[
     (2, "freeze SCOPE"),
     (2, "freeze-for SCOPE SHORT"),
     (2, "unfreeze SCOPE"),
+    (1, "hold APP SHORT"),
+    (1, "release APP"),
     (2, "drain REGION"),
     (3, "drain SAME; undrain SAME"),
     (3, "drain-for REGION LONG"),

@@ -97,6 +97,13 @@ impl<'a> Deref for Case<'a> {
 }
 
 impl<'a> Case<'a> {
+    /// By default three times what the providers say, and a minute at least.
+    pub fn max_publication(&self) -> u64 {
+        let usual = self.world.cluster.time("publication").unwrap_or(0);
+        let written = self.file.settings.time("max_publication");
+        written.unwrap_or((3 * usual).max(60_000))
+    }
+
     pub fn records(&self) -> impl Iterator<Item = (Provider, &'a StoredRecord)> {
         self.scene.world.records.of(self.app)
     }

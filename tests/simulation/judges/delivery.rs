@@ -128,7 +128,7 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
             });
             let mut held = case.records().filter_map(|(_, record)| record.held());
             let publication = if keeps_values && held.any(|held| held.listed_ttl < held.rrset.ttl) {
-                case.file.max_publication()
+                case.max_publication()
             } else {
                 0
             };
@@ -168,7 +168,7 @@ fn may_miss_promotion(case: &Case<'_>, route: Route<'_>) -> bool {
 
 /// Whatever hinders a switch, it may stay open without an alarm only for so long.
 fn time_to_give_up(case: &Case<'_>) -> Result<u64, Excuse> {
-    Ok(case.time_to_log()? + case.time_for_steps()? + case.file.max_publication())
+    Ok(case.time_to_log()? + case.time_for_steps()? + case.max_publication())
 }
 
 fn time_to_deliver(case: &Case<'_>, route: Route<'_>) -> Result<u64, Excuse> {

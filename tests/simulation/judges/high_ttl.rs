@@ -85,7 +85,7 @@ fn time_to_find(case: &Case<'_>, route: Route<'_>, held: &Version) -> Result<u64
             .any(|before| before.traffic == held.traffic && before.rrset.ttl == held.written_ttl),
         "the nameservers answered the decision before this write",
     )?;
-    Ok(time_to_look(case, route)? + case.file.max_publication())
+    Ok(time_to_look(case, route)? + case.max_publication())
 }
 
 /// A leader repeats a write whose answer it lacks, and so does the next leader. Nothing else excuses the same write twice.

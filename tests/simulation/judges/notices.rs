@@ -250,7 +250,7 @@ fn judge_end(case: &Case<'_>, end: &Notice, court: &mut Court) {
     let was_frozen = case.was_always(since, |poll| poll.is_frozen)
         && !case
             .calls_since(0)
-            .any(|call| call.command.word() == "freeze-for");
+            .any(|call| ["freeze-for", "hold"].contains(&call.command.word()));
     let has_stayed = case.service.switches_since(since).next().is_none()
         && case.service.verdict.step_progress.is_none();
     let has_held = match end.topic.as_str() {

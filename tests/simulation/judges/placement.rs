@@ -146,7 +146,7 @@ fn judge_practice(case: &Case<'_>, court: &mut Court) {
                 || !is_ready(case, home),
             "the first region is not ready",
         )?;
-        Ok(time + PRACTICE + case.file.max_publication())
+        Ok(time + PRACTICE + case.max_publication())
     };
     let (check, subject) = ("15/practice-returns", (away.status, case.poll.term));
     let what = || format!("the practice has not returned to {home}");

@@ -68,6 +68,7 @@ fn is_only_cause(case: &Case<'_>, call: &Call) -> Result<(), Excuse> {
         matches!(
             other.command,
             Command::FreezeFor(..)
+                | Command::Hold(..)
                 | Command::DrainFor(..)
                 | Command::Rollout(..)
                 | Command::Undrain(_)

@@ -35,6 +35,8 @@ fn has_trouble(case: &Case<'_>) -> bool {
             Command::Freeze(_)
                 | Command::FreezeFor(..)
                 | Command::Unfreeze(_)
+                | Command::Hold(..)
+                | Command::Release(_)
                 | Command::Drain(_)
                 | Command::DrainFor(..)
                 | Command::DrainServer(..)

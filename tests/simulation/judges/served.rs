@@ -113,8 +113,5 @@ fn time_to_alarm(case: &Case<'_>, region: Region, failing: Servers) -> Result<u6
     }
     let routes = case.routes().into_iter();
     let reading = routes.map(|route| case.time_to_read(route)).max();
-    Ok(time
-        + case.file.max_publication()
-        + reading.unwrap_or(0)
-        + case.time_for_steps().unwrap_or(0))
+    Ok(time + case.max_publication() + reading.unwrap_or(0) + case.time_for_steps().unwrap_or(0))
 }

@@ -176,6 +176,9 @@ events! {
         "freeze" => Freeze(service: Scope),
         "freeze-for" => FreezeFor(service: Scope, time: Seconds),
         "unfreeze" => Unfreeze(service: Scope),
+        /// The freeze of a deploy, and its end. They leave one without an end alone.
+        "hold" => Hold(service: App, time: Seconds),
+        "release" => Release(service: App),
         "drain" => Drain(region: Region),
         "drain-for" => DrainFor(region: Region, time: Seconds),
         "undrain" => Undrain(region: Region),
@@ -384,6 +387,8 @@ impl Command {
             | Self::Retry(own)
             | Self::Skip(own)
             | Self::SkipChecks(own)
+            | Self::Hold(own, _)
+            | Self::Release(own)
             | Self::DeclareOutage(own, _)
             | Self::PauseFence(own)
             | Self::ResumeFence(own)

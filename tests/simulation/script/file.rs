@@ -195,10 +195,6 @@ impl ServiceFile {
         self.settings.time("reconcile").unwrap_or(30_000)
     }
 
-    pub fn max_publication(&self) -> u64 {
-        self.settings.time("max_publication").unwrap_or(60_000)
-    }
-
     pub fn lease(&self) -> u64 {
         self.settings.time("lease").unwrap_or(30_000)
     }

@@ -77,6 +77,8 @@ pub const CLUSTER_KEYS: &[Key] = &[
     // Calls a minute at provider b.
     key("call_limit", "120 600", ""),
     key("replication", "100ms 2s 20s", ""),
+    // What the providers say that they need to publish.
+    key("publication", "30s", ""),
     key("public_port", "no", ""),
 ];
 

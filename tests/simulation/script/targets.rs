@@ -128,6 +128,8 @@ impl Script {
             Command::Apply(app, _)
             | Command::ApplyUnconfirmed(app, _)
             | Command::Remove(app)
+            | Command::Hold(app, _)
+            | Command::Release(app)
             | Command::Abort(app)
             | Command::Approve(app)
             | Command::Retry(app)

@@ -275,6 +275,11 @@ impl providers::Provider for Client {
         Duration::from_millis(LONGEST_REQUEST)
     }
 
+    fn publication_time(&self, _: &Record) -> Option<Duration> {
+        let time = self.world.lock().cluster.time("publication");
+        time.map(Duration::from_millis)
+    }
+
     fn budget(&self) -> Option<&Budget> {
         self.budget.as_ref()
     }

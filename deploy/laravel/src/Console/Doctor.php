@@ -38,6 +38,9 @@ final class Doctor
     {
         yield $this->region();
         yield $this->configurationCache();
+        $usesAws = $this->tables() !== [] || $this->config("queue.connections.{$this->config('queue.default')}.driver") === 'sqs';
+        $isGuessed = $usesAws && $this->region->hasDefaultAws($this->config('quorate.aws.regions'));
+        yield from (new AwsRegionFindings($this->region, $this->app->make(NodeLease::class), $isGuessed))->findings();
         yield from $this->awsRegions();
         if ($this->region->aws !== null) {
             yield from (new ClientFindings($this->app, $this->region->aws))->findings();

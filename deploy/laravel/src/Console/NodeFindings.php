@@ -39,7 +39,7 @@ final class NodeFindings
 
         if (! $isAnswered) {
             $then = $this->runsWithoutAnswer ? 'run here anyway' : 'do not run here';
-            yield Finding::warning('node', "No node answers. Jobs for the active region $then. QUORATE_NODE lists the HTTP addresses of Quorate's nodes.");
+            yield Finding::warning('node', "No node answers. Jobs for the active region $then. Put this server under `jobs` in the cluster file, or list the nodes in QUORATE_NODE.");
         }
         if (count($this->lease->nodes) === 1) {
             $then = $this->runsWithoutAnswer ? 'can run in two regions' : 'stop';

@@ -7,16 +7,18 @@ namespace Quorate\Laravel\Jobs;
 /** The token that the nodes ask for, and the authority that signed their certificates. */
 final class NodeAccess
 {
+    /** @param  string  $server  this server as the cluster file names it, if `cluster apply` keeps its files */
     public function __construct(
         #[\SensitiveParameter] private readonly string $token = '',
         private readonly string $tokenFile = '',
         private readonly string $caFile = '',
+        public readonly string $server = '',
     ) {}
 
     /** @param  array<string, mixed>  $jobs  the settings `quorate.jobs` */
     public static function fromConfig(array $jobs): self
     {
-        return new self((string) ($jobs['token'] ?? ''), (string) ($jobs['token_file'] ?? ''), (string) ($jobs['ca'] ?? ''));
+        return new self((string) ($jobs['token'] ?? ''), (string) ($jobs['token_file'] ?? ''), (string) ($jobs['ca'] ?? ''), (string) ($jobs['server'] ?? ''));
     }
 
     /**
@@ -32,7 +34,8 @@ final class NodeAccess
             $token = trim(explode("\n", trim((string) @file_get_contents($this->tokenFile)))[0]);
             if ($token === '') {
                 // Without the path: somebody may have put the token itself there.
-                throw new NoAnswer('the file in QUORATE_NODE_TOKEN_FILE is empty or cannot be read');
+                $file = $this->server === '' ? 'the file in QUORATE_NODE_TOKEN_FILE' : $this->tokenFile;
+                throw new NoAnswer("$file is empty or cannot be read");
             }
         }
         // The HTTP client would refuse it too, and quote it.
@@ -54,7 +57,7 @@ final class NodeAccess
             return [];
         }
         if (! @is_file($this->caFile) || ! is_readable($this->caFile)) {
-            throw new NoAnswer('the file in QUORATE_NODE_CA cannot be read');
+            throw new NoAnswer(($this->server === '' ? 'the file in QUORATE_NODE_CA' : $this->caFile).' cannot be read');
         }
 
         return ['cafile' => $this->caFile];

@@ -43,16 +43,12 @@ final class NodeClient
     public function ask(string $node): LeaseAnswer
     {
         $token = $this->access->token();
-        // A redirect could take the token anywhere.
-        $options = ['max_redirects' => 0] + $this->access->trust();
-        if ($token !== null) {
-            $options['headers'] = ['Authorization' => "Bearer $token"];
-        }
+        $options = $this->options($token);
         $withoutSecrets = static fn (string $text): string => self::withoutPasswords(str_replace((string) $token, '…', $text));
 
         $began = Moment::now();
         try {
-            $response = $this->http->request('GET', $node.$this->path(), $options);
+            $response = $this->http->request('GET', $node.$this->path().'/lease', $options);
             $status = $response->getStatusCode();
             $body = (array) json_decode($response->getContent(throw: false), true);
         } catch (\Throwable $error) {
@@ -76,6 +72,19 @@ final class NodeClient
         throw new NoAnswer($status === 404 ? "$why; set QUORATE_SERVICE and QUORATE_REGION" : $why, $status);
     }
 
+    /** The AWS region of this region's table in the service file; null if that names none, or the node does not tell. */
+    public function tableRegion(string $node): ?string
+    {
+        try {
+            $answer = $this->http->request('GET', $node.$this->path(), $this->options($this->access->token()))->toArray();
+        } catch (\Throwable) {
+            return null;
+        }
+        $region = $answer['dynamodb']['region'] ?? null;
+
+        return is_string($region) && preg_match('/^'.Region::AWS_NAME.'$/D', $region) === 1 ? $region : null;
+    }
+
     /** Whether the node's certificate alone keeps it from being asked. This sends no token. */
     public function distrusts(string $node): bool
     {
@@ -88,6 +97,23 @@ final class NodeClient
     public function question(): string
     {
         return $this->path().' '.$this->access->fingerprint();
+    }
+
+    /**
+     * @return array<string, mixed>
+     *
+     * @throws NoAnswer
+     */
+    private function options(#[\SensitiveParameter] ?string $token): array
+    {
+        $headers = array_filter([
+            'Authorization' => $token === null ? '' : "Bearer $token",
+            // Before the cluster drops a CA, it must know which servers get the new one.
+            'Quorate-Server' => $this->access->server,
+        ]);
+
+        // A redirect could take the token anywhere.
+        return ['max_redirects' => 0, 'headers' => $headers] + $this->access->trust();
     }
 
     /** @param  array<string, bool|string>  $options */
@@ -104,6 +130,6 @@ final class NodeClient
 
     private function path(): string
     {
-        return '/v1/services/'.rawurlencode($this->service).'/regions/'.rawurlencode(strtolower($this->region->name)).'/lease';
+        return '/v1/services/'.rawurlencode($this->service).'/regions/'.rawurlencode(strtolower($this->region->name));
     }
 }

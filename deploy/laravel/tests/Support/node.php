@@ -23,7 +23,8 @@ while (true) {
         continue;
     }
     $authorization = preg_match('/^authorization: (.*)\r$/mi', $head, $found) ? $found[1] : null;
-    file_put_contents("$directory/requests", json_encode(['path' => explode(' ', $head)[1], 'authorization' => $authorization])."\n", FILE_APPEND);
+    $named = preg_match('/^quorate-server: (.*)\r$/mi', $head, $found) ? ['server' => $found[1]] : [];
+    file_put_contents("$directory/requests", json_encode(['path' => explode(' ', $head)[1], 'authorization' => $authorization] + $named)."\n", FILE_APPEND);
 
     $answer = json_decode(file_get_contents("$directory/answer"), true);
     if (isset($answer['hangs'])) {

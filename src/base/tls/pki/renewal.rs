@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use serde::Serialize;
-use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::{CA, Ca, PkiError, in_days, is_short_lived, make_ca, read, write_new};
-use crate::tls::{Identity, PeerTls, expiry};
+use super::{
+    CA, Ca, Issued, PkiError, in_days, is_short_lived, make_ca, read, usual_days, write_new,
+};
+use crate::tls::PeerTls;
 
 /// The key of a CA that has not issued anything yet.
-const NEXT_KEY: &str = "next-ca.key";
+pub(super) const NEXT_KEY: &str = "next-ca.key";
 
 /// The files that changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -52,8 +52,8 @@ pub struct Renewed {
     pub expires: String,
 }
 
-/// Issues every certificate in `dir` again, with a new key and the same names.
-pub fn renew(dir: &Path, days: u32) -> Result<Renewal, PkiError> {
+/// Issues every certificate in `dir` again, with a new key and the same names. Without `days`, each gets [`usual_days`].
+pub fn renew(dir: &Path, days: Option<u32>) -> Result<Renewal, PkiError> {
     let ca = Ca::load(dir)?;
     let certificates = issued(dir)?
         .iter()
@@ -66,7 +66,7 @@ pub fn renew(dir: &Path, days: u32) -> Result<Renewal, PkiError> {
 }
 
 /// Takes the next step of the CA's replacement. New certificates are valid for `days`, and a new CA for `ca_days`.
-pub fn renew_ca(dir: &Path, days: u32, ca_days: u32) -> Result<Renewal, PkiError> {
+pub fn renew_ca(dir: &Path, days: Option<u32>, ca_days: u32) -> Result<Renewal, PkiError> {
     let next_key = dir.join(NEXT_KEY);
     let ca = Ca::load(dir)?;
     if next_key.exists() {
@@ -134,52 +134,30 @@ fn issued(dir: &Path) -> Result<Vec<PathBuf>, PkiError> {
     Ok(files)
 }
 
-fn renew_one(ca: &Ca, file: &Path, days: u32) -> Result<Renewed, PkiError> {
-    let invalid = |why: String| PkiError::Ca {
-        path: file.to_owned(),
-        why,
-    };
-    let text = read(file)?;
-    let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes())
-        .map_err(|error| invalid(error.to_string()))?;
-    let identity =
-        Identity::from_certificate(&pem.contents).map_err(|error| invalid(error.to_string()))?;
-    let (_, parsed) =
-        X509Certificate::from_der(&pem.contents).map_err(|error| invalid(error.to_string()))?;
-    let names = parsed.subject_alternative_name().ok().flatten();
-    let names = names
-        .iter()
-        .flat_map(|names| &names.value.general_names)
-        .filter_map(|name| match name {
-            GeneralName::DNSName(name) if !name.ends_with("quorate.internal") => {
-                Some((*name).to_owned())
-            }
-            GeneralName::IPAddress(bytes) => address(bytes),
-            _ => None,
-        });
-    let (_, certificate, key) = ca.sign(&identity, &names.collect::<Vec<_>>(), in_days(days)?)?;
+fn renew_one(ca: &Ca, file: &Path, days: Option<u32>) -> Result<Renewed, PkiError> {
+    let Issued {
+        identity, names, ..
+    } = Issued::load(file)?;
+    let validity = in_days(days.unwrap_or(usual_days(&identity)))?;
+    let (certificate, key) = ca.sign(&identity, &names, validity)?;
     let key_file = file.with_extension("key");
-    // A node that reads the files between these two lines keeps its old certificate, and reads them again.
-    replace(&key_file, &key, 0o600)?;
-    replace(file, &certificate, 0o644)?;
-    let (_, pem) = x509_parser::pem::parse_x509_pem(certificate.as_bytes())
-        .map_err(|e| invalid(e.to_string()))?;
-    let expires = expiry(&pem.contents).map_err(|error| invalid(error.to_string()))?;
-    let expires = humantime::format_rfc3339_seconds(expires).to_string();
+    replace_pair((file, &key_file), &certificate, &key)?;
     Ok(Renewed {
         owner: identity.to_string(),
         certificate: file.to_owned(),
         key: key_file,
-        expires,
+        expires: humantime::format_rfc3339_seconds(Issued::load(file)?.expires).to_string(),
     })
 }
 
-fn address(bytes: &[u8]) -> Option<String> {
-    let v4 = <[u8; 4]>::try_from(bytes).map(|bytes| std::net::Ipv4Addr::from(bytes).to_string());
-    v4.or_else(|_| {
-        <[u8; 16]>::try_from(bytes).map(|bytes| std::net::Ipv6Addr::from(bytes).to_string())
-    })
-    .ok()
+pub(super) fn replace_pair(
+    (certificate_file, key_file): (&Path, &Path),
+    certificate: &str,
+    key: &str,
+) -> Result<(), PkiError> {
+    // A node that reads the files between these two lines keeps its old certificate, and reads them again.
+    replace(key_file, key, 0o600)?;
+    replace(certificate_file, certificate, 0o644)
 }
 
 /// Replaces a file as a whole.
@@ -228,7 +206,7 @@ mod tests {
         let certificate = |stem: &str| read(&dir.join(format!("{stem}.crt"))).unwrap();
         let (first, old) = (ca(), certificate("node-1"));
 
-        let renewed = renew(dir, 400).unwrap();
+        let renewed = renew(dir, Some(400)).unwrap();
         assert_eq!((renewed.ca, renewed.certificates.len()), (None, 2));
         assert!(
             certificate("node-1") != old
@@ -251,12 +229,12 @@ mod tests {
         );
         // No certificate outlives its CA.
         assert!(
-            expiry(&pem.contents).unwrap()
+            tls::expiry(&pem.contents).unwrap()
                 < std::time::SystemTime::now() + std::time::Duration::from_hours(41 * 24)
         );
 
         assert_eq!(
-            renew_ca(dir, 10, 40).unwrap(),
+            renew_ca(dir, Some(10), 40).unwrap(),
             Renewal {
                 ca: Some(CaStep::Added),
                 certificates: vec![]
@@ -270,19 +248,22 @@ mod tests {
             "the old CA still issues"
         );
 
-        let used = renew_ca(dir, 10, 40).unwrap();
+        let used = renew_ca(dir, Some(10), 40).unwrap();
         assert_eq!(
             (used.ca, used.certificates.len(), ca()),
             (Some(CaStep::Used), 3, both.clone())
         );
         assert!(accepted(dir, &both, "node-1") && !accepted(dir, &first, "node-1"));
 
-        assert_eq!(renew_ca(dir, 10, 40).unwrap().ca, Some(CaStep::Completed));
+        assert_eq!(
+            renew_ca(dir, Some(10), 40).unwrap().ca,
+            Some(CaStep::Completed)
+        );
         assert!(
             accepted(dir, &ca(), "node-1") && accepted(dir, &ca(), "viewer-bob") && ca() != first
         );
         assert_eq!(
-            renew_ca(dir, 10, 40).unwrap().ca,
+            renew_ca(dir, Some(10), 40).unwrap().ca,
             Some(CaStep::Added),
             "and the next replacement begins"
         );

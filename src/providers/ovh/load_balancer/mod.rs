@@ -107,7 +107,7 @@ impl Ovh {
         let place = FarmPath::parse(record)?;
         let farm = self.farm(&place).await?;
         let size = u32::try_from(farm.servers.len()).unwrap_or(u32::MAX);
-        self.farm_sizes().insert(record.clone(), size);
+        self.notes().farm_sizes.insert(record.clone(), size);
         Ok(self.published(record, farm.reading(&place)?))
     }
 

@@ -102,7 +102,7 @@ impl Sequencer<'_> {
         }
 
         let record = delivery.record().clone();
-        let limit = self.service.config().policy.publication_limit();
+        let limit = self.service.publication_limit(&record);
         if !delivery.is_held() {
             return Some(Obstacle::SlowProvider { record, limit });
         }

@@ -160,9 +160,9 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Duration(Duration::from_secs(1), DAY),
         default: Fallback::Duration(PUBLICATION_LIMIT),
         needs: &[Need::Records],
-        meaning: "how long the nameservers may take to answer a switch before the service is [stalled](operations.md#how-far-a-switch-is)",
+        meaning: "how long the nameservers may take to answer a switch before the service is [stalled](operations.md#how-far-a-switch-is). A slow provider [raises the default](providers.md#what-to-expect-of-each-provider)",
         read: |reader, policy| policy.max_publication = reader.written_duration(),
-        show: |service| human_duration(service.policy.publication_limit()),
+        show: |service| human_duration(service.policy.publication_limit(None)),
     },
     PolicyKey {
         name: "ask_nameservers",

@@ -1,0 +1,77 @@
+//! How long users wait when the active region dies: detection, publication and TTL.
+
+use std::time::Duration;
+
+use crate::cluster::Cluster;
+use quorate_proto::v1;
+use quorate_rules::{Record, RrSet, ServiceState, human_duration, millis};
+
+/// `cached_seconds`: for how long resolvers may keep what they have got until now. `None` if Quorate writes no record.
+pub(super) fn of(
+    cluster: &dyn Cluster,
+    service: &ServiceState,
+    cached_seconds: u32,
+) -> Option<v1::FailoverTime> {
+    let config = service.config();
+    if config.observe_only {
+        return None;
+    }
+    let published_ttl = |record: &Record| {
+        let wanted = RrSet {
+            ttl: record.ttl,
+            values: [].into(),
+        };
+        let is_cached = record.rtype.is_in_dns();
+        u32::from(is_cached) * cluster.published(record, &wanted).ttl
+    };
+    let ttl = seconds(config.records.iter().map(published_ttl).max()?);
+    let region = service.primary().unwrap_or(&config.regions.first()?.name);
+    let detection = service.detection_time(region);
+    let usual = config.records.iter();
+    let usual = usual.filter_map(|record| cluster.publication_time(record));
+    let publication = usual.chain(last_publication(service)).max();
+
+    let sum = detection + publication.unwrap_or_default() + ttl;
+    let publishing = match publication {
+        Some(time) if !time.is_zero() => format!("{} to publish, ", human_duration(time)),
+        _ => String::new(),
+    };
+    let mut parts = vec![format!(
+        "if {region} dies, users wait up to about {}: {} to detect it, {publishing}and a TTL of {}",
+        human_duration(sum),
+        human_duration(detection),
+        human_duration(ttl)
+    )];
+    if publication.is_none() {
+        parts.push("add the provider's time to publish, which no switch has shown yet".to_owned());
+    }
+    if config.has_steps() {
+        parts.push("add the time of the steps".to_owned());
+    }
+    if seconds(cached_seconds) > ttl {
+        let earlier = human_duration(seconds(cached_seconds));
+        parts.push(format!(
+            "resolvers may still keep an earlier answer for {earlier}"
+        ));
+    }
+    Some(v1::FailoverTime {
+        detection_ms: millis(detection),
+        publication_ms: publication.map(millis),
+        ttl_ms: millis(ttl),
+        detail: parts.join("; "),
+    })
+}
+
+/// What the nameservers needed when traffic last moved, in whole seconds.
+fn last_publication(service: &ServiceState) -> Option<Duration> {
+    let moves = service.switches().filter(|switch| switch.changes_primary());
+    let times = moves
+        .filter(|switch| switch.from.is_some())
+        .filter_map(|switch| Some((switch.epoch, switch.answered()?.since(switch.written?))));
+    let (_, time) = times.max()?;
+    Some(Duration::from_secs(time.as_secs()))
+}
+
+fn seconds(count: u32) -> Duration {
+    Duration::from_secs(count.into())
+}

@@ -1,0 +1,68 @@
+//! A pipeline's freeze around a deploy.
+
+use std::fs;
+
+use crate::cluster::stage::{Health, POLICY, Regions};
+use crate::common::cluster::{Cluster, Place, SOON, ZONE, make_person, ovh, until};
+use crate::common::fake_ovh::FakeOvh;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
+async fn a_deploy_holds_failover_for_its_own_time_only() {
+    let fake = FakeOvh::start(ZONE).await;
+    let regions = Regions::start().await;
+    let cluster = Cluster::single(Place::local(ovh(&fake)));
+    cluster.apply(&regions.service(POLICY));
+    let node = cluster.seen()[0]["address"].as_str().unwrap().to_owned();
+    let [ci, other] = ["ci", "other"].map(|name| make_person(&cluster.pki(), name, "pipeline"));
+    let deploy = |script: &str| {
+        let freeze = ["freeze", "app", "--reason=deploy", "--for=5m", "--"];
+        ci.ctl(&node, &[&freeze[..], &["sh", "-c", script]].concat())
+    };
+    let is_frozen = || !cluster.app().unwrap()["frozen"].is_null();
+
+    // The script ends while the nodes still see the region down.
+    let done = cluster.dir().join("done");
+    let script = format!("until [ -e {} ]; do sleep 0.1; done", done.display());
+    std::thread::scope(|scope| {
+        let running = scope.spawn(|| deploy(&script));
+        until("the freeze", SOON, || is_frozen().then_some(()));
+        regions.west.set(Health::BlackHole);
+        until("west is down", SOON, || {
+            (cluster.app()?["regions"][0]["verdict"] == "down").then_some(())
+        });
+        let theirs = other.ctl(&node, &["unfreeze", "app"]).exit;
+        regions.west.set(Health::Up);
+        fs::write(&done, "").unwrap();
+        assert_eq!((theirs, running.join().unwrap().exit), (3, 0));
+    });
+    assert!(!is_frozen());
+    assert_eq!((deploy("exit 9").exit, is_frozen()), (1, false));
+
+    // An operator's freeze outlasts a deploy, and one that would end sooner keeps it from beginning.
+    cluster.ctl(&["freeze", "app", "--reason=migration"]).ok();
+    assert_eq!((deploy("true").exit, is_frozen()), (0, true));
+    cluster
+        .ctl(&["freeze", "app", "--reason=short", "--for=4m"])
+        .ok();
+    fs::remove_file(&done).unwrap();
+    let refused = deploy(&format!("touch {}", done.display()));
+    assert_eq!((refused.exit, done.exists()), (3, false));
+    cluster.ctl(&["unfreeze", "app"]).ok();
+    cluster.check_switches(&["adopt"]);
+
+    // A deploy that leaves the region down is an outage.
+    fs::write(&done, "").unwrap();
+    let script = format!("while [ -e {} ]; do sleep 0.1; done", done.display());
+    std::thread::scope(|scope| {
+        let running = scope.spawn(|| deploy(&script));
+        until("the freeze", SOON, || is_frozen().then_some(()));
+        regions.west.set(Health::BlackHole);
+        until("west is down", SOON, || {
+            (cluster.app()?["regions"][0]["verdict"] == "down").then_some(())
+        });
+        fs::remove_file(&done).unwrap();
+        assert_eq!(running.join().unwrap().exit, 10);
+    });
+    cluster.serves("east", 2);
+}
