@@ -143,6 +143,8 @@ fn main() -> ExitCode {
 fn try_listening(addresses: &[SocketAddr]) -> anyhow::Result<()> {
     for address in addresses {
         if let Err(error) = TcpListener::bind(address) {
+            let address = address.to_string();
+            let address = address.trim_end_matches(":0");
             anyhow::bail!("the node could not listen at {address}: {error}");
         }
     }

@@ -536,7 +536,7 @@ impl NoAnswer {
     }
 
     fn of_io(error: &io::Error) -> Self {
-        use rustls::{AlertDescription as Alert, Error};
+        use rustls::{AlertDescription as Alert, CertificateError, Error};
         let Some(tls) = error
             .get_ref()
             .and_then(|inner| inner.downcast_ref::<Error>())
@@ -544,6 +544,9 @@ impl NoAnswer {
             return Self::connect(error.to_string());
         };
         let (certificate, why) = match tls {
+            Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
+                (true, "the node's certificate has expired".into())
+            }
             Error::InvalidCertificate(why) => (
                 true,
                 format!(

@@ -49,9 +49,9 @@ pub(super) fn plan(authority: &Authority, own: Option<&Identity>) -> Vec<String>
         .collect();
     if !people.is_empty() {
         lines.push(format!(
-            "! {} lose access until you give them ca.crt and their new files from {}",
-            join(&people, ", "),
-            authority.directory().display()
+            "! without access until you give them ca.crt and their new files from {}: {}",
+            authority.directory().display(),
+            join(&people, ", ")
         ));
     }
     lines

@@ -182,6 +182,38 @@ async fn the_file_has_what_dns_answers_and_probes_that_were_tried() {
     assert_eq!(take_names(), ["rome", "oslo"]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_laravel_package_gets_the_time_to_name_a_hanging_dependency() {
+    let Some(dns) = DnsServer::bind("example.test", &["app"]) else {
+        return;
+    };
+    let laravel = r#"{"status":"UP","region":"eu","dependencies":{"dynamodb":"UP"}}"#;
+    for (body, seconds) in [(laravel, 4), (r#"{"status":"UP"}"#, 1)] {
+        let listener = TcpListener::bind("127.0.37.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let reply = Behaviour::ByPath(Arc::new(|_: &str| {
+            response("200 OK", "application/json", body)
+        }));
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(answer(stream, reply.clone()));
+            }
+        });
+        let line = format!(
+            "service init app.example.test --nameserver {} --primary 127.0.37.1 --standby 127.0.37.2 --probe http://app.example.test:{port}/health",
+            dns.address()
+        );
+        let directory = tempfile::tempdir().unwrap();
+        let mut init = quoratectl(&line.split(' ').collect::<Vec<_>>());
+        said(&init.current_dir(directory.path()).output().await.unwrap()).ends(0);
+        let text = fs::read_to_string(directory.path().join("app.toml")).unwrap();
+        let (service, _) = service_file::parse(&text).unwrap();
+        for region in &service.regions {
+            assert_eq!(region.probes[0].timeout.as_secs(), seconds, "{text}");
+        }
+    }
+}
+
 /// Runs the line at a terminal. Waits for each text, and types its answer.
 async fn converse(line: &str, directory: &Path, dialogue: &[(&str, &str)]) {
     let mut child = Command::new("script")

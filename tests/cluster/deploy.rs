@@ -11,9 +11,9 @@ use crate::common::fake_ovh::FakeOvh;
 async fn a_deploy_holds_failover_for_its_own_time_only() {
     let fake = FakeOvh::start(ZONE).await;
     let regions = Regions::start().await;
-    let cluster = Cluster::single(Place::local(ovh(&fake)));
+    let mut cluster = Cluster::single(Place::local(ovh(&fake)));
     cluster.apply(&regions.service(POLICY));
-    let node = cluster.seen()[0]["address"].as_str().unwrap().to_owned();
+    let node = cluster.node(1).grpc.to_string();
     let [ci, other] = ["ci", "other"].map(|name| make_person(&cluster.pki(), name, "pipeline"));
     let deploy = |script: &str| {
         let freeze = ["freeze", "app", "--reason=deploy", "--for=5m", "--"];

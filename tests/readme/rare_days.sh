@@ -71,7 +71,7 @@ hold() {
     on "$1" mkdir -p "$3"
     give "$@"
     on "$1" "$binaries/quoratectl" --node 203.0.113.11:7700,198.51.100.12:7700 --ca "$3/ca.crt" --cert "$3/$2.crt" --key "$3/$2.key" \
-        lease run app eu -- sh -c "echo began >> $scratch/$2.job; exec sleep infinity" > "$scratch/$2.log" 2>&1 &
+        lease run app eu -- sh -c "echo began \$QUORATE_LEASE_FILE >> $scratch/$2.job; exec sleep infinity" > "$scratch/$2.log" 2>&1 &
     await began "$scratch/$2.job"
 }
 give() { on "$1" cp "$layers/laptop/home/.config/quorate/prod/"{ca.crt,"$2.key","$2.crt"} "$3"; }
@@ -98,9 +98,14 @@ for machine in 203.0.113.11:quorate 203.0.113.10:quorate-watchdog; do
 done
 $apply | grep 'nothing to do'
 END
-    # A lease lasts 30 s, so a holder that was shut out would have ended by then.
-    sleep 30
-    [[ $(pgrep -cf 'lease run app eu') -ge 2 && $(cat "$scratch"/*.job | wc -l) == 2 ]] && ! grep -i 'lost\|stop' "$scratch"/{watchdog-db,viewer-worker}.log ||
+    local id
+    for id in 1 2 4 5; do on "node-$id" systemctl restart quorated; done
+    touch "$scratch/restarted"
+    check 'both renew over new connections' renewed <<END
+for file in \$(cut -d' ' -f2 "$scratch"/*.job); do test "\$file" -nt "$scratch/restarted"; done
+echo renewed
+END
+    [[ $(cat "$scratch"/*.job | wc -l) == 2 ]] && ! grep -i 'lost\|stop' "$scratch"/{watchdog-db,viewer-worker}.log ||
         fail 'both jobs have kept their lease' laptop
 }
 

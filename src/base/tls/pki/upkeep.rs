@@ -144,7 +144,7 @@ impl Authority {
             Some("it is not of the present CA".to_owned())
         } else if issued.expires < self.expires().min(SystemTime::now() + notice) {
             let end = humantime::format_rfc3339_seconds(issued.expires);
-            Some(format!("it is valid until {end}"))
+            Some(format!("its end is {end}"))
         } else {
             let lacking = names.iter().find(|name| !issued.names.contains(name))?;
             Some(format!("it does not name {lacking}"))
