@@ -14,7 +14,7 @@ use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::{Screen, printable};
 use quorate_proto::v1::{self, RegionVerdict, Verdict};
-use quorate_rules::Service;
+use quorate_rules::{Service, human_duration};
 
 /// The time that a probe's result takes into the log.
 const REPORT: Duration = Duration::from_secs(2);
@@ -30,9 +30,13 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let service = request.service.clone();
     let times = Times::of(&service, session).await?;
-    let ends = Instant::now() + Duration::from_millis(request.for_ms());
+    let longest = Duration::from_millis(request.for_ms());
+    let ends = Instant::now() + longest;
     session.call(Kind::Write, request, Admin::freeze).await?;
-    screen.progress(&format!("{service}: frozen while the command runs"))?;
+    screen.progress(&format!(
+        "{service}: frozen while the command runs. If you interrupt this, the freeze stays for up to {}, or until `quoratectl unfreeze {service}`",
+        human_duration(longest)
+    ))?;
 
     let outcome = run_command(command, ends, &service, screen).await;
     screen.progress(&format!("{service}: waiting until the nodes see it up"))?;
@@ -96,8 +100,8 @@ async fn run_command(
 
 /// How long the verdict on a service lags.
 struct Times {
-    /// Until a probe that is under way has failed, and is in the log.
-    last_failure: Duration,
+    /// Until the verdict is down, if the command has left the application so.
+    detection: Duration,
     /// Until earlier failures no longer count.
     recovery: Duration,
 }
@@ -119,17 +123,23 @@ impl Times {
             ))
         })?;
         let probes = || regions.iter().flat_map(|region| &region.probes);
-        let timeout = probes().map(|probe| probe.timeout).max();
-        let interval = probes().map(|probe| probe.interval).max();
+        let timeout = probes()
+            .map(|probe| probe.timeout)
+            .max()
+            .unwrap_or_default();
+        let interval = probes()
+            .map(|probe| probe.interval)
+            .max()
+            .unwrap_or_default();
         let checks = policy.rise.max(policy.fall_among.unwrap_or(0));
         Ok(Self {
-            last_failure: timeout.unwrap_or_default() + REPORT,
-            recovery: interval.unwrap_or_default() * (checks + 1),
+            detection: interval.max(timeout) * policy.fall + timeout + REPORT,
+            recovery: interval * (checks + 1),
         })
     }
 
     async fn wait_until_up(&self, service: &str, session: &Session) -> bool {
-        sleep(self.last_failure).await;
+        sleep(self.detection).await;
         let give_up_at = Instant::now() + START + self.recovery;
         while !is_up(service, session).await {
             if Instant::now() >= give_up_at {

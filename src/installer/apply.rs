@@ -99,6 +99,11 @@ pub(super) async fn converge(
     let (cluster, nodes, hosts) = look(&file, arguments, rolling, screen).await?;
     let (servers, absent_servers) = servers::connect(&file, screen).await?;
     let has_jobs = !file.jobs.is_empty();
+    let lists = [("jobs", &file.jobs), ("watchdogs", &file.watchdogs)].into_iter();
+    rolling.inventory.servers = lists
+        .filter(|(_, list)| !list.is_empty())
+        .map(|(key, list)| (key.to_owned(), list.clone()))
+        .collect();
     let urls = file.machines.iter().zip(&nodes);
     let urls = urls
         .map(|(machine, node)| http_port::url(node, &machine.wanted.settings))

@@ -28,11 +28,8 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let members = Members(connection.context()?);
     let cluster = members.list().await?;
-    let nodes = machines::of_members(
-        &cluster,
-        &arguments.hosts,
-        Inventory::of(&members.0)?.as_ref(),
-    )?;
+    let inventory = Inventory::of(&members.0)?;
+    let nodes = machines::of_members(&cluster, &arguments.hosts, inventory.as_ref())?;
     require_distinct("site", nodes.iter().map(|node| &node.site))?;
     let mut settings = vec![];
     for (node, host) in nodes.iter().zip(machines::connect(&nodes, screen).await?) {
@@ -41,6 +38,10 @@ pub(super) async fn run(
         host.step(&["check_installed"]).await?;
         settings.push((node, host.found.settings));
     }
-    let text = file::text(&cluster.cluster, None, &settings);
+    let mut text = String::new();
+    for (key, list) in inventory.into_iter().flat_map(|it| it.servers) {
+        text += &format!("{key} = {}\n\n", toml::Value::from(list));
+    }
+    text += &file::text(&cluster.cluster, None, &settings);
     screen.answer(&json!({ "toml": text }), |_| text.clone())
 }

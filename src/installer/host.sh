@@ -294,7 +294,7 @@ erase() {
     systemctl disable --now quorated quorate-backup.timer > /dev/null
     [ ! -e "$data" ] || find "$data/" -mindepth 1 -delete
     show .written | while read -r _ file; do [ "$file" = ca.crt ] || rm -f "$etc/$file"; done
-    rm -f "$etc"/node-*.key "$etc"/node-*.crt "$etc/node.toml" "$etc/.applied" "$sums"
+    rm -f "$etc"/node-*.key "$etc"/node-*.crt "$etc/node.toml" "$etc"/node.toml.node-* "$etc/.applied" "$sums"
     clean
     keep_files
     left=$(find "$etc/" ! -type d ! -name ca.crt)

@@ -7,6 +7,7 @@ use super::host::{ETC, Host};
 use super::inventory::Node;
 use super::rolling::Turn;
 use super::settings::{Key, Settings};
+use super::sums;
 use super::wanted::CopiedFile;
 use quorate_base::secret::Secret;
 use quorate_client::failure::{Exit, Failure};
@@ -210,9 +211,23 @@ pub(super) fn warning(turn: &Turn) -> Option<String> {
         Some(format!(
             "{who} uses the HTTP port, such as Prometheus, now needs HTTPS with the cluster's CA, and the token. The status page needs `http_password_file`"
         ))
+    } else if was_open && replaces_token(turn) {
+        Some(
+            "JOBS CAN STOP: the HTTP tokens change, and a server has its old one until this command reaches it. \
+             To be safe, write the new token above the old one, and remove that in a later run"
+                .to_owned(),
+        )
     } else {
         None
     }
+}
+
+fn replaces_token(turn: &Turn) -> bool {
+    let (found, wanted) = (&turn.host.found, &turn.machine.wanted);
+    let is_new = |file: &CopiedFile| found.sum_of(&file.name) != Some(&sums::of(&file.content));
+    let mut copied = wanted.files.iter().filter(|file| file.key.is_in(&TOKEN));
+    wanted.settings.has(&TOKEN)
+        && (found.settings.text_of(&TOKEN) != wanted.settings.text_of(&TOKEN) || copied.any(is_new))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! What the user's machine keeps of a cluster: the CA, the certificates, and how to reach each node's machine.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -44,6 +45,9 @@ pub(super) struct Inventory {
     /// The cluster file that was applied last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_file: Option<PathBuf>,
+    /// Its lists `jobs` and `watchdogs`, which no node knows.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub servers: BTreeMap<String, Vec<String>>,
     /// The highest id of the nodes that a restore has left behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_lost_id: Option<NodeId>,
@@ -107,6 +111,7 @@ impl Inventory {
             replacement: None,
             cluster_file_sum: None,
             cluster_file: None,
+            servers: BTreeMap::new(),
             last_lost_id: None,
             is_restoring: false,
             ca: None,

@@ -6,7 +6,7 @@ use super::host::{ETC, Found};
 use super::settings::{Key, Settings};
 use super::sums;
 use super::wanted::Wanted;
-use quorate_rules::Service;
+use quorate_rules::{Service, join};
 
 /// What happens to a node.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -182,7 +182,28 @@ pub(super) fn losses(service: &Service, present: &Settings, wanted: &Settings) -
                 service.name
             )
         })
+        .chain(closed_networks(present, wanted))
         .collect()
+}
+
+fn closed_networks(present: &Settings, wanted: &Settings) -> Option<String> {
+    let list = |settings: &Settings, key| -> Vec<String> {
+        let Some(list) = settings.0.get(&Key::new(&["probes", key])) else {
+            return Vec::from_iter((key == "allow").then(|| "public".to_owned()));
+        };
+        list.clone().try_into().unwrap_or_default()
+    };
+    let only_in = |first, second, key| {
+        let second = list(second, key);
+        list(first, key)
+            .into_iter()
+            .filter(move |it| !second.contains(it))
+    };
+    let closed = only_in(present, wanted, "allow").chain(only_in(wanted, present, "deny"));
+    let closed = join(closed, ", ");
+    (!closed.is_empty() && !present.0.is_empty()).then(|| {
+        format!("FAILOVER CAN STOP: [probes] closes these networks: {closed}. A region that is probed there has no verdict")
+    })
 }
 
 #[cfg(test)]

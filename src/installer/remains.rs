@@ -139,5 +139,8 @@ async fn store_on(host: &Host) -> Result<Option<Remains>, Failure> {
     })?;
     let source = format!("the store of node {} at {}", store.id, host.site);
     let state = store.own_state(millis(unix_time())).await?;
-    Ok(state.map(|backup| Remains { backup, source }))
+    Ok(state.map(|backup| Remains {
+        source: format!("{source} (as of {})", instant(backup.state().wall())),
+        backup,
+    }))
 }

@@ -149,20 +149,26 @@ async fn begin(
 
     let is_given = given.is_some();
     let reached: Vec<_> = hosts.iter().collect();
-    let state = choose(given, &reached, &rolling.inventory, screen).await?;
-    refuse_majority(Some(&state), &reached, rolling).await?;
+    let (state, newer) = choose(given, &reached, &rolling.inventory, screen).await?;
+    // The file and the backup may be old copies, which lack today's members.
+    let all_states: Vec<_> = [&state].into_iter().chain(&newer).collect();
+    for state in &all_states {
+        refuse_majority(Some(state), &reached, rolling).await?;
+    }
     let on_hosts = hosts
         .iter()
         .filter_map(|host| Some(host.found.node.as_ref()?.id));
     let inventory = &mut rolling.inventory;
     inventory.last_lost_id = on_hosts
-        .chain([state.backup.last_id()])
+        .chain(all_states.iter().map(|state| state.backup.last_id()))
         .chain(inventory.last_lost_id)
         .max();
 
     let nobody = ListMembersResponse::default();
     let nodes = turns::nodes(&file, &nobody, inventory).await?;
-    refuse_strays(&state, &reached, &nodes).await?;
+    for state in all_states {
+        refuse_strays(state, &reached, &nodes).await?;
+    }
     let has_jobs = !file.jobs.is_empty();
     let all = file.machines.into_iter().zip(nodes).zip(hosts);
     let all = all
@@ -186,31 +192,31 @@ async fn begin(
     done
 }
 
+/// The state to restore, and a newer one if the person has named a backup all the same.
 async fn choose(
     given: Option<Remains>,
     hosts: &[&Host],
     inventory: &Inventory,
     screen: &mut Screen<'_>,
-) -> Result<Remains, Failure> {
-    let found = remains::newest(hosts, inventory, screen).await?;
-    if let Some((given, found)) = given.as_ref().zip(found.as_ref())
-        && found.rank() > given.rank()
-    {
-        screen.warn(format!(
-            "{} is newer than your backup: name none to use that",
-            found.source
-        ));
-    }
-    given.or(found).ok_or_else(|| {
-        Failure::new(
+) -> Result<(Remains, Option<Remains>), Failure> {
+    match (given, remains::newest(hosts, inventory, screen).await?) {
+        (Some(given), Some(found)) if found.rank() > given.rank() => {
+            screen.warn(format!(
+                "{} is newer than your backup: name none to use that",
+                found.source
+            ));
+            Ok((given, Some(found)))
+        }
+        (Some(state), _) | (None, Some(state)) => Ok((state, None)),
+        (None, None) => Err(Failure::new(
             Exit::NotFound,
             "no machine in the file has a store or a backup of this cluster",
         )
-        .hint("name a backup: quoratectl cluster restore FILE")
-    })
+        .hint("name a backup: quoratectl cluster restore FILE")),
+    }
 }
 
-/// A node counts if it answers, or if it runs on one of these machines.
+/// A node counts if it answers, or if it runs on one of these machines. Each that answers names further ones.
 async fn refuse_majority(
     state: Option<&Remains>,
     hosts: &[&Host],
@@ -227,12 +233,19 @@ async fn refuse_majority(
     if addresses.is_empty() {
         return Ok(());
     }
-    let old = Members(Context {
-        nodes: addresses.into_iter().collect(),
-        timeout: Some(ANSWER),
-        ..rolling.members.0.clone()
-    });
-    let survey = old.survey().await?;
+    let survey = loop {
+        let old = Members(Context {
+            nodes: addresses.iter().cloned().collect(),
+            timeout: Some(ANSWER),
+            ..rolling.members.0.clone()
+        });
+        let survey = old.survey().await?;
+        let members = survey.answers().flat_map(|answer| &answer.members);
+        addresses.extend(members.map(|member| member.address.clone()));
+        if addresses.len() == old.0.nodes.len() {
+            break survey;
+        }
+    };
     let answering = survey.answers().map(|answer| answer.answered_by);
     let alive: BTreeSet<_> = answering
         .chain(running.iter().map(|node| node.id))

@@ -68,7 +68,9 @@ impl<L: Log> Leader<L> {
                 && (is_urgent || !self.may_be_earlier_ttl(order, ttl, has_exact_answer))
             {
                 line.agrees = true;
-                highest = highest.max(Some((ttl, line.server.clone())));
+                if !self.is_publishing(order, ttl) {
+                    highest = highest.max(Some((ttl, line.server.clone())));
+                }
             }
         }
 
@@ -111,6 +113,18 @@ impl<L: Log> Leader<L> {
             !is_new_ttl && (has_exact_answer || !has_waited)
         });
         may_be.unwrap_or(false)
+    }
+
+    /// Whether this is the earlier TTL at a provider that is known to be slow, and still has time. An outage does not wait for it.
+    fn is_publishing(&self, order: Order<'_>, ttl: u32) -> bool {
+        let is_publishing = self.with_service(order.service, |state, service| {
+            let delivery = service.delivery().record(order.record);
+            let waited = self.tenure.now().since(service.recent().last());
+            delivery.is_some_and(|it| it.publication_time().is_some())
+                && ttl <= state.resolver_seconds(service)
+                && waited < service.publication_limit(order.record)
+        });
+        is_publishing.unwrap_or(false) && !self.expects_high_ttl(order)
     }
 
     async fn log_high_ttl(&self, order: Order<'_>, ttl: HighTtl) -> Result<(), Interruption> {

@@ -51,16 +51,13 @@ async fn a_deploy_holds_failover_for_its_own_time_only() {
     cluster.ctl(&["unfreeze", "app"]).ok();
     cluster.check_switches(&["adopt"]);
 
-    // A deploy that leaves the region down is an outage.
+    // A deploy that leaves the region down is an outage, also if it ends before the nodes have seen that.
     fs::write(&done, "").unwrap();
     let script = format!("while [ -e {} ]; do sleep 0.1; done", done.display());
     std::thread::scope(|scope| {
         let running = scope.spawn(|| deploy(&script));
         until("the freeze", SOON, || is_frozen().then_some(()));
         regions.west.set(Health::BlackHole);
-        until("west is down", SOON, || {
-            (cluster.app()?["regions"][0]["verdict"] == "down").then_some(())
-        });
         fs::remove_file(&done).unwrap();
         assert_eq!(running.join().unwrap().exit, 10);
     });

@@ -17,6 +17,12 @@ mistakes_stop_at_the_check() {
     mistake "another machine's address" 'http = "192.0.2.99:7701"' 'could not listen'
     mistake 'a port that is taken' 'public_http = "127.0.0.1:8065"' 'could not listen'
     mistake 'a file that the unit hides' 'http_password_file = "/root/password"' hides
+    check 'dead controls' <<< "sed 's/\(1.1.1.1\|8.8.8.8\):53/\1:54/' cluster.toml > bad.toml"
+    refused 'dead controls' 8 'would be blind' "$apply bad.toml"
+    check 'closed networks' <<END
+printf '[probes]\ndeny = ["203.0.113.0/24"]\n' | cat cluster.toml - > bad.toml
+$apply --dry-run bad.toml 2>&1 | grep 'FAILOVER CAN STOP.*203.0.113.0/24'
+END
     [[ $before == "$(processes)" ]] || fail 'no node was restarted' laptop
 }
 
@@ -56,6 +62,12 @@ for node in paris:1 oslo:2 rome:3; do
 done >> cluster.toml
 $apply
 END
+    check 'a new token' <<END
+cp http.token old.token && openssl rand -hex 24 > http.token
+$apply --dry-run 2>&1 | grep 'JOBS CAN STOP: the HTTP tokens change'
+cp old.token http.token
+mkdir old && cp -r "$ca" old && cp cluster.toml old.toml && quoratectl backup old.backup
+END
     lose node-3
     follow recovery.md 'cluster replace'
     check 'the file has followed' <<< "$apply | grep 'nothing to do'"
@@ -64,6 +76,8 @@ printf '[machine.madrid]\nssh = "root@198.51.100.14"\n' >> cluster.toml
 $apply
 curl --fail --silent --cacert "$ca/ca.crt" https://198.51.100.14:7701/livez
 END
+    # They know two of today's four nodes.
+    refused 'old copies' 3 '4 nodes still run' 'quoratectl --config old/config.toml cluster restore old.backup --file old.toml --yes'
 }
 
 # hold MACHINE NAME DIRECTORY: a job of eu that notes each loss of its lease.
@@ -97,6 +111,7 @@ for machine in 203.0.113.11:quorate 203.0.113.10:quorate-watchdog; do
     ssh "root@\${machine%:*}" cat "/etc/\${machine#*:}/ca.crt" | grep -v Welcome | cmp - "$ca/ca.crt"
 done
 $apply | grep 'nothing to do'
+quoratectl cluster export | grep -Fx 'watchdogs = ["root@203.0.113.10"]'
 END
     local id
     for id in 1 2 4 5; do on "node-$id" systemctl restart quorated; done

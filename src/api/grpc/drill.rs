@@ -45,7 +45,7 @@ pub async fn drill(
     let (state, info, cached) = seen.ok_or_else(|| Status::internal("the state was not shown"))?;
     let intent = intent(&state, &service, to.as_ref())?;
     let known = state.services().get(&service);
-    let failover_time = known.and_then(|it| failover_time::of(cluster.as_ref(), it, cached));
+    let failover_time = known.and_then(|it| failover_time::of(cluster.as_ref(), it, it, cached));
     let (messages, listening) = mpsc::channel(BUFFER);
     let rehearsal = async move {
         let report_progress = async |text: String| messages.send(Ok(progress(text))).await.is_ok();

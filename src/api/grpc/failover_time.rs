@@ -6,10 +6,12 @@ use crate::cluster::Cluster;
 use quorate_proto::v1;
 use quorate_rules::{Record, RrSet, ServiceState, human_duration, millis};
 
+/// `present` has the active region and the history, which a new file lacks.
 /// `cached_seconds`: for how long resolvers may keep what they have got until now. `None` if Quorate writes no record.
 pub(super) fn of(
     cluster: &dyn Cluster,
     service: &ServiceState,
+    present: &ServiceState,
     cached_seconds: u32,
 ) -> Option<v1::FailoverTime> {
     let config = service.config();
@@ -25,11 +27,12 @@ pub(super) fn of(
         u32::from(is_cached) * cluster.published(record, &wanted).ttl
     };
     let ttl = seconds(config.records.iter().map(published_ttl).max()?);
-    let region = service.primary().unwrap_or(&config.regions.first()?.name);
+    let active = present.primary().and_then(|name| config.region(name));
+    let region = &active.or(config.regions.first())?.name;
     let detection = service.detection_time(region);
     let usual = config.records.iter();
     let usual = usual.filter_map(|record| cluster.publication_time(record));
-    let publication = usual.chain(last_publication(service)).max();
+    let publication = usual.chain(last_publication(present)).max();
 
     let sum = detection + publication.unwrap_or_default() + ttl;
     let publishing = match publication {

@@ -324,7 +324,8 @@ impl Plan {
         let readings = inspections(answers).flat_map(|(_, it)| it.new_records.iter().flatten());
         let found = readings.filter_map(|reading| Some(reading.answer.as_ref()?.ttl));
         let cached = found.fold(cached, u32::max);
-        let time = |service| failover_time::of(cluster, service, cached);
+        let present = before.as_ref().unwrap_or(&self.service);
+        let time = |service| failover_time::of(cluster, service, present, cached);
         time(&self.service).filter(|new| before.as_ref().and_then(time).as_ref() != Some(new))
     }
 

@@ -275,7 +275,7 @@ mod tests {
         let why = |authority: &Authority, names: &[String]| {
             authority.why_due(&authority.kept(&node).unwrap(), names)
         };
-        assert!(why(&authority, &[]).unwrap().contains("valid until"));
+        assert!(why(&authority, &[]).unwrap().contains("its end is"));
 
         let first = authority.current(&node, &[]).unwrap().certificate;
         assert_eq!(authority.current(&node, &[]).unwrap().certificate, first);
