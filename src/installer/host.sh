@@ -200,6 +200,7 @@ differs() {
 
 # check_files [ADDRESS…]: checks the staged files with the programs that will read them, and changes nothing. The node must be able to
 # listen at the addresses.
+# shellcheck disable=SC2120
 check_files() {
     new_addresses=$*
     ! has_user || chgrp -R quorate "$file_stage"

@@ -70,7 +70,10 @@ run_schedulers() {
 scheduler_runs_in() {
     local ran deadline=$((SECONDS + patience))
     until ran=$(run_schedulers | xargs) && [[ $ran == "$1" ]]; do
-        [[ $ran != 'eu us' ]] && ((SECONDS < deadline)) || { tail -n 5 "$scratch"/{eu,us}/storage/logs/laravel.log; fail "the scheduler runs in $1" "$ran"; }
+        if [[ $ran == 'eu us' ]] || ((SECONDS >= deadline)); then
+            tail -n 5 "$scratch"/{eu,us}/storage/logs/laravel.log || true
+            fail "the scheduler runs in $1" "$ran"
+        fi
         sleep 1
     done
 }

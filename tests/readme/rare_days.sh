@@ -30,7 +30,8 @@ a_leaked_key_changes_without_one_machine() {
     on node-3 nft 'table ip wall { chain in { type filter hook input priority 0; tcp dport 22 reject; }; }'
     check 'a new secret' <<< 'echo http://127.0.0.1:8065/hooks/new > slack-url.txt'
     refused 'one machine is away' 5 'does not reach rome' "$apply"
-    on node-1 grep -rq hooks/new /etc/quorate && on node-2 grep -rq hooks/new /etc/quorate || fail 'the others have it' laptop
+    local machine
+    for machine in node-1 node-2; do on "$machine" grep -rq hooks/new /etc/quorate || fail 'the others have it' "$machine"; done
     on node-3 nft delete table ip wall
     check 'it is back' <<< "$apply 2>&1 | grep '^rome: reload'"
 }
@@ -120,8 +121,9 @@ END
 for file in \$(cut -d' ' -f2 "$scratch"/*.job); do test "\$file" -nt "$scratch/restarted"; done
 echo renewed
 END
-    [[ $(cat "$scratch"/*.job | wc -l) == 2 ]] && ! grep -i 'lost\|stop' "$scratch"/{watchdog-db,viewer-worker}.log ||
+    if [[ $(cat "$scratch"/*.job | wc -l) != 2 ]] || grep -i 'lost\|stop' "$scratch"/{watchdog-db,viewer-worker}.log; then
         fail 'both jobs have kept their lease' laptop
+    fi
 }
 
 one_disk_is_enough() {
@@ -140,6 +142,7 @@ $apply | grep 'nothing to do'
 END
 
     # Only a backup of the timer is left, and of the laptop only the file and the CA.
+    # shellcheck disable=SC2016
     on node-5 sh -c 'install -d /var/lib/quorate-backup && STATE_DIRECTORY=/var/lib/quorate-backup &&
         eval "$(sed -n "s/%%/%/g; s/^ExecStart=\/bin\/sh -c .\(.*\).$/\1/p" /usr/lib/systemd/system/quorate-backup.service)"'
     lose node-1 node-2 node-4 node-5
