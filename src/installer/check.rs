@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use toml::Value;
-
 use super::file::Machine;
 use super::host::Stage;
 use super::http_port;
@@ -12,7 +10,6 @@ use super::plan::Effect;
 use super::rolling::Turn;
 use super::settings::Key;
 use super::wanted::identity;
-use crate::reach::Reached;
 use quorate_base::permissions::is_hidden_by_unit;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
@@ -33,7 +30,6 @@ pub(super) async fn everywhere(
         let addresses = http_port::new_addresses(turn);
         let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
         let mut found = hidden_files(turn);
-        found.extend(dead_controls(turn).await?);
         if let Err(failure) = turn.host.step(&["check_files", &addresses.join(" ")]).await {
             found.extend(failure.more.violations);
             sites.push(turn.node.site.as_str());
@@ -104,37 +100,6 @@ async fn stage(turn: &Turn, inventory: &Inventory, screen: &mut Screen<'_>) -> R
         }
     }
     Ok(())
-}
-
-/// New controls of which so many are out of reach that a member would be blind.
-async fn dead_controls(turn: &Turn) -> Result<Vec<Violation>, Failure> {
-    let key = Key::new(&["control"]);
-    let wanted = turn.machine.wanted.settings.0.get(&key);
-    let is_new = turn.node.may_have_voted && wanted != turn.host.found.settings.0.get(&key);
-    let Some(controls) = wanted.and_then(Value::as_array).filter(|_| is_new) else {
-        return Ok(vec![]);
-    };
-    let ports = controls.iter().filter_map(|it| it.get("tcp")?.as_str());
-    let ports: Vec<_> = ports.map(str::to_owned).collect();
-    if ports.is_empty() {
-        return Ok(vec![]);
-    }
-    let describe = |reached: Reached| {
-        let (control, why) = (reached.address, reached.round_trip.err()?);
-        Some(Violation {
-            field: turn.node.site.to_string(),
-            description: format!(
-                "it would be blind, because it cannot reach the control {control}: {why}"
-            ),
-        })
-    };
-    let tried = turn.host.reach(&ports).await?;
-    let dead: Vec<_> = tried.into_iter().filter_map(describe).collect();
-    Ok(if dead.len() * 2 > controls.len() {
-        dead
-    } else {
-        vec![]
-    })
 }
 
 /// The new paths that the check can read, and the node cannot.

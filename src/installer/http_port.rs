@@ -50,7 +50,8 @@ pub(super) async fn complete(
         }
         // A file may name the certificate of a node that this one has replaced.
         let settings = &mut wanted.settings;
-        if names_node_certificate(settings) || is_https_usual && is_in_clear(settings) {
+        let is_copy = !has_jobs && node.may_have_voted && has_copy(host, settings);
+        if names_node_certificate(settings) && !is_copy || is_https_usual && is_in_clear(settings) {
             for (key, own, ending) in [(CERTIFICATE, "certificate", "crt"), (KEY, "key", "key")] {
                 let found = host.found.settings.text_of(&["tls", own]);
                 let usual = format!("{ETC}/node-{}.{ending}", node.id);
@@ -62,6 +63,16 @@ pub(super) async fn complete(
         }
     }
     Ok(())
+}
+
+/// Whether somebody has put the named certificate on the machine, and the node does not serve its own yet.
+fn has_copy(host: &Host, wanted: &Settings) -> bool {
+    let found = &host.found;
+    let name = wanted
+        .text_of(&CERTIFICATE)
+        .and_then(|path| path.rsplit('/').next());
+    name.is_some_and(|name| found.sum_of(name).is_some())
+        && found.settings.text_of(&CERTIFICATE) != found.settings.text_of(&["tls", "certificate"])
 }
 
 /// That of any node, or else a new one.

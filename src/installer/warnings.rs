@@ -4,10 +4,12 @@ use super::http_port;
 use super::members::Members;
 use super::plan::{self, Effect};
 use super::rolling::{Leaver, Turn};
+use super::settings::Key;
 use quorate_client::failure::Failure;
 use quorate_client::lease_holders::Databases;
 use quorate_client::output::Screen;
 use quorate_proto::v1::ListMembersResponse;
+use quorate_rules::join;
 
 /// `size`: how many machines the file has.
 pub(super) async fn warn(
@@ -36,6 +38,9 @@ pub(super) async fn warn(
         }
     }
     warnings.extend(turns.iter().filter_map(http_port::warning));
+    for turn in turns {
+        warnings.extend(dead_controls(turn).await?);
+    }
     let databases = Databases::ask(&members.session()?).await;
     let has = |effect| turns.iter().any(|turn| turn.change.effect == effect);
     if has(Effect::Restart) {
@@ -79,4 +84,28 @@ pub(super) async fn warn(
         screen.warn(warning);
     }
     Ok(())
+}
+
+/// New controls of which so many are out of reach that a member would be blind.
+async fn dead_controls(turn: &Turn) -> Result<Option<String>, Failure> {
+    let key = Key::new(&["control"]);
+    let wanted = turn.machine.wanted.settings.0.get(&key);
+    let is_new = turn.node.may_have_voted && wanted != turn.host.found.settings.0.get(&key);
+    let Some(controls) = wanted.and_then(toml::Value::as_array).filter(|_| is_new) else {
+        return Ok(None);
+    };
+    let ports = controls.iter().filter_map(|it| it.get("tcp")?.as_str());
+    let ports: Vec<_> = ports.map(str::to_owned).collect();
+    if ports.is_empty() {
+        return Ok(None);
+    }
+    let mut dead = turn.host.reach(&ports).await?;
+    dead.retain(|it| it.round_trip.is_err());
+    Ok((dead.len() * 2 > controls.len()).then(|| {
+        format!(
+            "FAILOVER CAN STOP: {} would be blind, because it cannot reach the controls {}",
+            turn.node.site,
+            join(dead.iter().map(|it| &it.address), ", ")
+        )
+    }))
 }

@@ -18,7 +18,7 @@ mistakes_stop_at_the_check() {
     mistake 'a port that is taken' 'public_http = "127.0.0.1:8065"' 'could not listen'
     mistake 'a file that the unit hides' 'http_password_file = "/root/password"' hides
     check 'dead controls' <<< "sed 's/\(1.1.1.1\|8.8.8.8\):53/\1:54/' cluster.toml > bad.toml"
-    refused 'dead controls' 8 'would be blind' "$apply bad.toml"
+    check 'dead controls' <<< "$apply --dry-run bad.toml 2>&1 | grep 'FAILOVER CAN STOP: rome would be blind'"
     check 'closed networks' <<END
 printf '[probes]\ndeny = ["203.0.113.0/24"]\n' | cat cluster.toml - > bad.toml
 $apply --dry-run bad.toml 2>&1 | grep 'FAILOVER CAN STOP.*203.0.113.0/24'

@@ -12,8 +12,13 @@ final class NodeAccess
         #[\SensitiveParameter] private readonly string $token = '',
         private readonly string $tokenFile = '',
         private readonly string $caFile = '',
-        public readonly string $server = '',
+        private readonly string $server = '',
     ) {}
+
+    public function server(): string
+    {
+        return $this->server;
+    }
 
     /** @param  array<string, mixed>  $jobs  the settings `quorate.jobs` */
     public static function fromConfig(array $jobs): self

@@ -109,7 +109,7 @@ final class NodeClient
         $headers = array_filter([
             'Authorization' => $token === null ? '' : "Bearer $token",
             // Before the cluster drops a CA, it must know which servers get the new one.
-            'Quorate-Server' => $this->access->server,
+            'Quorate-Server' => $this->access->server(),
         ]);
 
         // A redirect could take the token anywhere.
