@@ -212,24 +212,25 @@ fn the_timer_saves_a_backup_and_deletes_old_ones() {
     let unit = unit.replace("/etc/quorate", node.home().to_str().expect("UTF-8"));
     let directory = cluster.dir().join("backups");
     fs::create_dir(&directory).expect("a directory");
-    for name in ["old.backup", "other"] {
+    // Earlier releases saved by the local clock, so at any hour of UTC.
+    let kept = ["noon-T120300Z.backup", "upgraded-T230000Z.backup"];
+    for (name, age) in [
+        ("old.backup", "40 days ago"),
+        ("other", "40 days ago"),
+        ("hourly-T050300Z.backup", "25 hours ago"),
+        (kept[0], "25 hours ago"),
+        (kept[1], "10 days ago"),
+    ] {
         let made = Command::new("touch")
-            .args(["-d", "40 days ago"])
+            .args(["-d", age])
             .arg(directory.join(name))
             .status();
         assert!(made.expect("touch").success());
     }
-    let command = |key: &str| {
-        unit.lines()
-            .find_map(|line| line.strip_prefix(key))
-            .expect("a command")
-            .to_owned()
-    };
-    // systemd does not expand `*`.
-    for script in [
-        command("ExecStart="),
-        format!("set -f; {}", command("ExecStartPost=")),
-    ] {
+    let commands = |key: &'static str| unit.lines().filter_map(move |line| line.strip_prefix(key));
+    for command in commands("ExecStart=").chain(commands("ExecStartPost=")) {
+        // systemd does not expand `*`.
+        let script = format!("set -f; {command}");
         let output = Command::new("sh")
             .args(["-c", &script])
             .env("STATE_DIRECTORY", &directory)
@@ -240,6 +241,9 @@ fn the_timer_saves_a_backup_and_deletes_old_ones() {
             "{script}: {}",
             String::from_utf8_lossy(&output.stderr)
         );
+    }
+    for name in kept {
+        fs::remove_file(directory.join(name)).expect(name);
     }
     let mut left: Vec<_> = fs::read_dir(&directory)
         .expect("files")
