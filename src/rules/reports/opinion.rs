@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::model::names::{EndpointId, LogTime};
+use crate::model::shared_map::SharedMap;
 use crate::model::tolerance::Recent;
 use crate::reports::node::{Outcome, Report, Run, SelfCheck};
 use crate::reports::warning::Warnings;
@@ -143,7 +144,7 @@ pub struct NodeObservations {
     pub received_at: LogTime,
     /// Why the node calls itself blind. It then reports only the endpoints that it has reached since.
     pub blind: Option<String>,
-    pub runs: BTreeMap<EndpointId, LoggedRun>,
+    pub runs: SharedMap<EndpointId, LoggedRun>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub self_check: Option<SelfCheck>,
     /// As in its last report.
@@ -175,12 +176,11 @@ impl NodeObservations {
         }
         let is_full = report.base.is_none();
         let mut known = std::mem::take(&mut self.runs);
-        let new_term = self.term != term && !Sabotage::KeepOpinions.active();
-        if new_term {
-            known.clear();
+        if self.term != term && !Sabotage::KeepOpinions.active() {
+            known = SharedMap::default();
         }
         let mut runs = if report.names_all_runs() {
-            BTreeMap::new()
+            SharedMap::default()
         } else {
             std::mem::take(&mut known)
         };
@@ -188,12 +188,8 @@ impl NodeObservations {
             let Some(thresholds) = thresholds(run.endpoint) else {
                 continue;
             };
-            let before = match runs.remove(&run.endpoint) {
-                Some(before) => Some(before),
-                None => known
-                    .remove(&run.endpoint)
-                    .filter(|before| before.continues_as(run)),
-            };
+            let continued = || known.get(&run.endpoint).filter(|it| it.continues_as(run));
+            let before = runs.get(&run.endpoint).or_else(continued);
             let opinion = before.map_or(Opinion::Unknown, |before| before.opinion);
             let logged = LoggedRun {
                 number: run.number,

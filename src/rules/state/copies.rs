@@ -137,7 +137,7 @@ impl State {
         for (node, all) in self.observations() {
             let of_service = NodeObservations {
                 blind: all.blind.clone(),
-                runs: select(&all.runs, endpoints.keys()),
+                runs: all.runs.select(endpoints.keys()),
                 self_check: all.self_check.clone(),
                 overdue: endpoints
                     .keys()

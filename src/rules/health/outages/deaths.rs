@@ -3,6 +3,7 @@
 //! A verdict needs a quorum of all sites, and a leader. This needs neither, so one node can tell what happened while the others were off.
 //! While the sites disagree or none probes, things count as they were.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -67,23 +68,43 @@ pub struct TargetReports<'a> {
     pub is_still_failing: bool,
 }
 
-/// One node's part of the reports.
+/// One node's part of the reports, read from the earliest time to the latest.
+///
+/// A region that flaps has many streaks. Each time has only a few of them, or the work would grow with their square.
 struct Account<'a> {
     site: &'a Site,
     /// When it was a voter, as far as its reports show.
     voting: Range<u64>,
     watching: Vec<Range<u64>>,
-    /// Each with the time in which its endpoint surely failed.
-    streaks: Vec<(&'a Streak, Range<u64>)>,
+    /// The ends of its streaks, in the order of the ledger. Empty if it never lost sight of one.
+    ends: Vec<(StreakEnd, u64)>,
+    /// The streaks that say something about the time that is read.
+    present: Vec<Dated<'a>>,
+    /// The later ones, the next one last.
+    coming: Vec<Dated<'a>>,
+}
+
+struct Dated<'a> {
+    streak: &'a Streak,
+    /// When its endpoint surely failed.
+    failing: Range<u64>,
+    /// When it can be part of an opinion.
+    matters: Range<u64>,
 }
 
 impl Account<'_> {
+    fn advance(&mut self, at: u64) {
+        while let Some(next) = self.coming.pop_if(|it| it.matters.start <= at) {
+            self.present.push(next);
+        }
+        self.present
+            .retain(|it| at < it.matters.end || it.matters.end == ENDLESS);
+    }
+
     /// Whether the last streak that has ended by then was lost from sight.
     fn has_lost_sight_by(&self, at: u64) -> bool {
-        let ends = self.streaks.iter().filter_map(|(streak, _)| streak.end);
-        let last = ends
-            .filter(|(_, end)| *end <= at)
-            .max_by_key(|(_, end)| *end);
+        let ends = self.ends.iter().filter(|(_, end)| *end <= at);
+        let last = ends.max_by_key(|(_, end)| *end);
         matches!(last, Some((StreakEnd::SightLost, _)))
     }
 }
@@ -107,20 +128,27 @@ impl Failures {
 impl TargetReports<'_> {
     /// When it was dead from `from` on.
     pub fn deaths(&self, from: u64, was_dead: bool) -> Spans {
-        let accounts = self.accounts();
-        let sites: Vec<_> = accounts
-            .chunk_by(|one, next| one.site == next.site)
-            .collect();
+        let mut accounts = self.accounts();
+        let unsure_since = self.unsure_since();
 
         let mut deaths = Spans::default();
         let mut died = was_dead.then_some(from);
         for at in self.changes(from) {
-            let opinions = sites.iter().filter_map(|site| self.site_opinion(site, at));
+            for account in &mut accounts {
+                account.advance(at);
+            }
+            let sites = accounts.chunk_by(|one, next| one.site == next.site);
+            let opinions = sites.filter_map(|site| self.site_opinion(site, at));
             let tally = Tally::of_sites(opinions, self.quorum);
             let of_all = tally.verdict();
             let verdict = tally.without_unknown(self.quorum).verdict();
 
-            if verdict == Verdict::Up && !self.awaits_report(at) || self.alive.contains(at) {
+            // The latest failures are never sure. That alone must not leave the count to the sites that have long seen it up.
+            let awaits_report = || {
+                unsure_since.is_some_and(|since| since <= at)
+                    && !self.streaks.iter().any(|it| self.has_just_passed(it, at))
+            };
+            if verdict == Verdict::Up && !awaits_report() || self.alive.contains(at) {
                 deaths.insert(died.take().unwrap_or(at)..at);
             } else if verdict == Verdict::Down && died.is_none() {
                 // One site may have failed for days. That becomes no outage when the others stop probing.
@@ -156,14 +184,14 @@ impl TargetReports<'_> {
         (!self.voters.contains_key(&node)).then_some(witness.heard)
     }
 
-    /// The latest failures are never sure. That alone must not leave the count to the sites that have long seen it up.
-    fn awaits_report(&self, at: u64) -> bool {
-        let is_unsure = |streak: &&Streak| {
-            streak.counts && streak.end.is_none() && self.failing(streak).end <= at
-        };
-        self.is_still_failing
-            && self.streaks.iter().any(is_unsure)
-            && !self.streaks.iter().any(|it| self.has_just_passed(it, at))
+    /// The end of the sure failures of a streak that goes on, while a site reports the target down.
+    fn unsure_since(&self) -> Option<u64> {
+        let open = self
+            .streaks
+            .iter()
+            .filter(|it| it.counts && it.end.is_none());
+        let ends = open.map(|streak| self.failing(streak).end);
+        ends.min().filter(|_| self.is_still_failing)
     }
 
     fn has_just_passed(&self, streak: &Streak, at: u64) -> bool {
@@ -197,22 +225,44 @@ impl TargetReports<'_> {
         let mut accounts = Vec::with_capacity(self.witnesses.len());
         for (node, witness) in self.witnesses {
             let own = self.streaks.iter().filter(|streak| streak.node == *node);
+            let mut ends = vec![];
+            let all_ends = own.clone().filter_map(|streak| streak.end);
+            if all_ends.clone().any(|(how, _)| how == StreakEnd::SightLost) {
+                ends.extend(all_ends);
+            }
+            let mut coming: Vec<_> = own.map(|streak| self.date(streak)).collect();
+            coming.sort_unstable_by_key(|it| Reverse(it.matters.start));
             accounts.push(Account {
                 site: &witness.site,
                 voting: witness.joined..self.departure(*node).unwrap_or(ENDLESS),
                 watching: self.watching(witness).collect(),
-                streaks: own.map(|streak| (*streak, self.failing(streak))).collect(),
+                ends,
+                present: vec![],
+                coming,
             });
         }
         accounts.sort_unstable_by_key(|account| account.site);
         accounts
     }
 
+    fn date<'s>(&self, streak: &'s Streak) -> Dated<'s> {
+        let failing = self.failing(streak);
+        let end = streak.end.map_or(ENDLESS, |(_, end)| end);
+        Dated {
+            streak,
+            matters: streak.began.min(end)..failing.end.max(end.saturating_add(self.times.rise)),
+            failing,
+        }
+    }
+
     fn opinion(&self, account: &Account<'_>, at: u64) -> Opinion {
         let mut certain = Failures::default();
         let mut possible = Failures::default();
         let mut has_just_passed = false;
-        for (streak, failing) in &account.streaks {
+        for Dated {
+            streak, failing, ..
+        } in &account.present
+        {
             if streak.counts && failing.contains(&at) {
                 certain.add(streak.tested);
             }

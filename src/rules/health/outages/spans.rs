@@ -32,7 +32,8 @@ impl Spans {
     }
 
     pub fn contains(&self, at: u64) -> bool {
-        self.iter().any(|span| span.contains(&at))
+        let next = self.0.partition_point(|(_, until)| *until <= at);
+        self.0.get(next).is_some_and(|(from, _)| *from <= at)
     }
 
     pub fn meets(&self, other: &Range<u64>) -> bool {
@@ -49,15 +50,12 @@ impl Spans {
             self.0.push((span.start, span.end));
             return;
         }
-        self.0.retain(|(from, until)| {
-            let is_apart = *until < span.start || span.end < *from;
-            if !is_apart {
-                span = span.start.min(*from)..span.end.max(*until);
-            }
-            is_apart
-        });
-        let place = self.0.partition_point(|(from, _)| *from < span.start);
-        self.0.insert(place, (span.start, span.end));
+        let first = self.0.partition_point(|(_, until)| *until < span.start);
+        let touched = self.0[first..].partition_point(|(from, _)| *from <= span.end);
+        for (from, until) in self.0.drain(first..first + touched) {
+            span = span.start.min(from)..span.end.max(until);
+        }
+        self.0.insert(first, (span.start, span.end));
     }
 
     pub fn add(&mut self, other: &Self) {
@@ -67,9 +65,11 @@ impl Spans {
     #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {
         let common = |own: Range<u64>| {
-            other
+            let first = other.0.partition_point(|(_, until)| *until <= own.start);
+            other.0[first..]
                 .iter()
-                .map(move |span| span.start.max(own.start)..span.end.min(own.end))
+                .take_while(move |(from, _)| *from < own.end)
+                .map(move |(from, until)| own.start.max(*from)..own.end.min(*until))
         };
         self.iter().flat_map(common).collect()
     }
