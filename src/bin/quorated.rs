@@ -16,9 +16,15 @@ use quorate_installer::reach;
 use quorate_installer::setup::{self, Setup};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Each probe allocates and frees many small blocks. With the allocator of the C library, probing takes a tenth longer.
+/// An outage mixes short-lived blocks with those that stay. jemalloc fills its oldest pages first, so the others empty again.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// All threads share one small heap. The probes keep it in use, so it returns free pages without a thread for that.
+#[expect(unsafe_code, reason = "jemalloc reads this symbol before `main`")]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+static ALLOCATOR_SETTINGS: &[u8; 82] =
+    b"narenas:1,dirty_decay_ms:200,tcache_max:4096,tcache_nslots_small_max:32,thp:never\0";
 
 /// DNS failover that takes a quorum: one node, at one site.
 #[derive(Debug, Parser)]
@@ -208,7 +214,6 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 }
 
 fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
-    prefer_small_heap();
     secret::protect_process().context("cannot keep credentials from other programs")?;
     let config = load(args)?;
     telemetry::init(&config.log)?;
@@ -226,29 +231,9 @@ fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
                 _ = int.recv() => {}
             }
         };
-        tokio::spawn(return_free_memory());
         node::run(config, args.config.clone(), Box::pin(shutdown)).await?;
         Ok(ExitCode::SUCCESS)
     })
-}
-
-/// mimalloc's defaults suit programs whose threads are all busy. Most of a node's threads rest, and would keep what others have freed.
-///
-/// A thread reads these when it starts.
-fn prefer_small_heap() {
-    use mimalloc::{option_set, sys};
-    option_set(sys::mi_option_purge_delay, 0);
-    option_set(sys::mi_option_page_full_retain, 0);
-    option_set(sys::mi_option_page_max_candidates, 16);
-    option_set(sys::mi_option_generic_collect, 200);
-}
-
-/// mimalloc looks at freed pages only when more are needed. A calm node would keep its peak.
-async fn return_free_memory() {
-    loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        mimalloc::collect(true);
-    }
 }
 
 /// Breaks the rule that the environment names, so that tests can show that they notice.

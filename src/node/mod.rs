@@ -79,7 +79,7 @@ use quorate_telling::ClusterState;
 
 /// The most log entries between two snapshots. A calm node writes one after half as many: about an hour at three reports a second.
 pub const SNAPSHOT_EVERY: u64 = 20_000;
-/// How long a background thread waits for more work. An idle one keeps its pages of the heap.
+/// How long a background thread waits for more work. An idle one keeps its stack and its cache of the heap.
 pub const THREAD_PATIENCE: Duration = Duration::from_secs(1);
 /// How many inspections a node makes at a time. Providers limit how often they are asked.
 const INSPECTIONS: usize = 2;

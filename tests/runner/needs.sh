@@ -6,6 +6,7 @@
 
 build_needs=(
     'command -v cc                 |gcc'
+    'command -v make               |make'
     'test -e /usr/include/stdlib.h |libc6-dev'
 )
 first_tier_needs=(

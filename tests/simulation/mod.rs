@@ -44,7 +44,7 @@ use self::library::Entry;
 
 /// The allocator of `quorated`. It also makes a world quicker.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// So many worlds must have every pair of features, and work for every judge.
 const FULL_RUN: u64 = 2_000;
