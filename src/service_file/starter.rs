@@ -140,6 +140,9 @@ impl fmt::Display for Starter {
                 }
             }
         }
-        Ok(())
+        writeln!(
+            f,
+            "\n[policy]\n# Leaves a region that is dead, and also one that fails many requests.\nfall = \"3 of 5\""
+        )
     }
 }

@@ -248,8 +248,12 @@ fn policy(policy: &Policy) -> Table {
         DriftPolicy::Alarm => "alarm",
         DriftPolicy::Correct => "correct",
     };
+    let fall = match policy.fall_among {
+        Some(among) => Value::from(format!("{} of {among}", policy.fall)),
+        None => Value::from(policy.fall),
+    };
     Table::new()
-        .with("fall", policy.fall)
+        .with("fall", fall)
         .with_some("confirm", policy.confirm.map(span))
         .with("rise", policy.rise)
         .with("quorum", quorum)

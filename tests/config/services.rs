@@ -73,7 +73,7 @@ fn the_example_shows_the_defaults() {
     let (without_policy, _) = text.split_once("[policy]").unwrap();
     assert_eq!(
         service_file::parse(&text),
-        service_file::parse(without_policy)
+        service_file::parse(&format!("{without_policy}[policy]\nfall = '3 of 5'"))
     );
 }
 

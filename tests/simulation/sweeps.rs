@@ -155,7 +155,7 @@ fn short_outages_move_traffic_only_if_the_policy_says_so() {
         (0, 100, restarts),
         (0, 3, "lossy app eu 100\nwait 1200".to_owned()),
     ]) {
-        let [usual, quick] = ["", "confirm=1s"].map(|policy| {
+        let [usual, tolerant, quick] = ["", "fall=3_of_5", "confirm=1s"].map(|policy| {
             let outcomes = side_by_side(0..runs, |seed| {
                 let script = format!(
                     "seed {seed}\nservice app interval=2s {policy}\n{} {trouble}\nwait 10",
@@ -169,10 +169,20 @@ fn short_outages_move_traffic_only_if_the_policy_says_so() {
             );
             outcomes
                 .iter()
-                .filter(|outcome| outcome.happened.contains("switch failover"))
+                .filter(|outcome| {
+                    ["switch failover", "switch degraded"]
+                        .iter()
+                        .any(|it| outcome.happened.contains(*it))
+                })
                 .count()
         });
-        println!("TABLE: {trouble:?}: of {runs} services {usual} move, and {quick} with confirm");
+        println!(
+            "TABLE: {trouble:?}: of {runs} services {usual} move, {tolerant} with 3 of 5, and {quick} with confirm"
+        );
+        assert!(
+            tolerant == usual,
+            "3 of 5 moves traffic for no more of these"
+        );
         assert!(longest >= 4 || usual == 0, "three failures take 4 s");
         assert!(longest >= 1 || quick == 0, "three failures take 1 s");
         assert!(longest < 8 || usual == 100 && quick == 100);

@@ -85,7 +85,7 @@ impl ServiceFile {
             .collect();
         let providers = settings.get("providers").unwrap_or("a").split(',');
         let has_records = settings.get("mode") != Some("answer");
-        let has_tolerance = settings.get("fall") == Some("5_of_20");
+        let tolerance = settings.get("fall").and_then(|it| it.split_once("_of_"));
         let has_ttl = has_records && settings.get("type") != Some("POOL");
         Self {
             app,
@@ -102,13 +102,12 @@ impl ServiceFile {
             } else {
                 0
             },
-            fall: if has_tolerance {
-                5
-            } else {
-                settings.value("fall").unwrap_or(3)
+            fall: match tolerance {
+                Some((fall, _)) => fall.parse().unwrap(),
+                None => settings.value("fall").unwrap_or(3),
             },
             rise: settings.value("rise").unwrap_or(3),
-            has_tolerance,
+            has_tolerance: tolerance.is_some(),
             settings,
         }
     }

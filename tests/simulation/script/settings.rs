@@ -40,6 +40,8 @@ impl Key {
         forms.dedup();
         let is_legal = match name {
             "existing" | "without" => return value.parse::<Servers>().map(drop),
+            // The generator's grey failure, of each third request, is too mild for it.
+            "fall" if value == "3_of_5" => true,
             "providers" => {
                 return value
                     .split(',')
