@@ -33,7 +33,7 @@ struct Rule {
     haproxy: Option<&'static str>,
 }
 
-const RULES: [Rule; 3] = [
+const RULES: [Rule; 4] = [
     Rule {
         name: "three in a row",
         fall: "3",
@@ -45,6 +45,12 @@ const RULES: [Rule; 3] = [
         fall: "2",
         gdnsd: "up_thresh => 3, ok_thresh => 1, down_thresh => 2",
         haproxy: Some("fall 2 rise 3"),
+    },
+    Rule {
+        name: "3 of 5",
+        fall: "'3 of 5'",
+        gdnsd: "up_thresh => 5, ok_thresh => 3, down_thresh => 3",
+        haproxy: None,
     },
     Rule {
         name: "5 of 20",

@@ -124,8 +124,14 @@ pub fn start(place: Place) -> Cluster {
     cluster
 }
 
-/// Applies a directory with the services, and waits until all are adopted and up. Returns how long the command took.
-pub fn apply(nodes: &Cluster, services: &[Service], endpoints: &Endpoints) -> Duration {
+/// Applies the services, and waits until all are adopted and up.
+pub fn apply(nodes: &Cluster, services: &[Service], endpoints: &Endpoints) {
+    apply_directory(nodes, services, endpoints);
+    wait_until_up(nodes, services.len());
+}
+
+/// Returns how long the command took.
+pub fn apply_directory(nodes: &Cluster, services: &[Service], endpoints: &Endpoints) -> Duration {
     let dir = nodes.dir().join("services");
     std::fs::create_dir(&dir).expect("a directory");
     for service in services {
@@ -137,28 +143,32 @@ pub fn apply(nodes: &Cluster, services: &[Service], endpoints: &Endpoints) -> Du
     let answer = nodes.ctl(&["service", "apply", "--yes", dir.to_str().expect("UTF-8")]);
     let took = answer.took;
     answer.ok();
-    wait_until_up(nodes, services.len());
     took
 }
 
 /// Waits until so many services have no open switch, and all their regions are up.
 pub fn wait_until_up(nodes: &Cluster, services: usize) {
-    let is_up = |region: &Value| region["verdict"] == "up";
-    let is_ready = |service: &Value| {
-        service["phase"] == "serving"
-            && service["regions"]
-                .as_array()
-                .is_some_and(|regions| regions.iter().all(is_up))
-    };
-    cluster::until(
-        "every service is adopted and up",
-        Duration::from_secs(300),
-        || {
-            let list = nodes.ctl(&["verdict", "list"]).json;
-            let known = list["verdicts"].as_array()?;
-            (known.len() == services && known.iter().all(is_ready)).then_some(())
-        },
-    );
+    wait_for_all(nodes, services, "every service is adopted and up", is_up);
+}
+
+pub fn wait_until_protected(nodes: &Cluster, services: usize) {
+    wait_for_all(nodes, services, "every service is protected", |service| {
+        is_up(service) && service["not_protected"].is_null()
+    });
+}
+
+fn is_up(service: &Value) -> bool {
+    let regions = service["regions"].as_array();
+    service["phase"] == "serving"
+        && regions.is_some_and(|regions| regions.iter().all(|region| region["verdict"] == "up"))
+}
+
+fn wait_for_all(nodes: &Cluster, services: usize, what: &str, is_ready: fn(&Value) -> bool) {
+    cluster::until(what, Duration::from_secs(300), || {
+        let list = nodes.ctl(&["verdict", "list"]).json;
+        let known = list["verdicts"].as_array()?;
+        (known.len() == services && known.iter().all(is_ready)).then_some(())
+    });
 }
 
 /// A connection with mutual TLS, which opens when it is first used.

@@ -1,4 +1,4 @@
-//! What 100 outages of a whole region leave behind with 1,000 services: memory, disk, and the time that a restart takes.
+//! What 300 outages of a whole region leave behind with 1,000 services: memory, disk, and the time that a restart takes.
 //!
 //! The two regions die in turns, so each outage switches every service. One probe decides, which only shortens the waits.
 //! The outages follow each other so closely that the nodes join them into few incidents.
@@ -19,7 +19,7 @@ pub fn measure(table: &mut Table, _rounds: u32) {
         policy: "steady = '0s'\nrise = 1",
         ..service
     };
-    let outages = setting("BENCH_OUTAGES").unwrap_or(100);
+    let outages = setting("BENCH_OUTAGES").unwrap_or(300);
     let mut fleet = Fleet::start(table, "wear", services.into_iter().map(hasty).collect());
     fleet.add_memory("before the outages");
     fleet.announce("the outages");
@@ -37,9 +37,9 @@ pub fn measure(table: &mut Table, _rounds: u32) {
             took.as_secs_f64(),
         );
         sleep(fleet.interval);
-        // What is bounded does not grow in the second half.
+        // After a tenth, each service has almost all the switches that are kept.
         if [outages / 10, outages / 2, outages].contains(&number) {
-            fleet.add_memory(&format!("after outage {number}"));
+            fleet.add_memory_at_rest(&format!("after outage {number}"));
             fleet.add_disk(number);
         }
     }

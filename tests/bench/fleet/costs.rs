@@ -15,6 +15,8 @@ use crate::nodes::{self, QUORATE};
 use crate::process::{Program, busy, memory, own_memory, peak_memory};
 use crate::table::figure;
 
+const REST: Duration = Duration::from_secs(10);
+
 impl Fleet<'_> {
     /// The nodes, and then HAProxy.
     pub(super) fn programs(&self) -> Vec<Program> {
@@ -87,6 +89,12 @@ impl Fleet<'_> {
         }
     }
 
+    /// As [`Self::add_memory`], once the work of the last outage is done.
+    pub fn add_memory_at_rest(&mut self, when: &str) {
+        std::thread::sleep(REST);
+        self.add_memory(when);
+    }
+
     pub fn add_peaks(&mut self, outages: u32) {
         let programs = self.programs();
         let peaks: Vec<_> = programs.iter().map(|(_, pid)| peak_memory(*pid)).collect();
@@ -130,6 +138,7 @@ impl Fleet<'_> {
             );
             self.add("peak memory of that start, MB", QUORATE, peak);
         }
+        self.add_memory_at_rest("after a restart");
     }
 
     /// How many snapshots all nodes have written.

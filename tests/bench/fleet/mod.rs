@@ -84,12 +84,15 @@ impl<'a> Fleet<'a> {
         };
         note(&format!("files are in {}", fleet.cluster.dir().display()));
         fleet.announce("service apply");
-        let took = nodes::apply(&fleet.cluster, &fleet.services, &fleet.endpoints);
-        fleet.add(
-            "service apply of the directory, s",
-            QUORATE,
-            took.as_secs_f64(),
-        );
+        let took = nodes::apply_directory(&fleet.cluster, &fleet.services, &fleet.endpoints);
+        let applied = Instant::now();
+        nodes::wait_until_protected(&fleet.cluster, fleet.services.len());
+        for (what, took) in [
+            ("service apply of the directory, s", took),
+            ("from then until all are protected, s", applied.elapsed()),
+        ] {
+            fleet.add(what, QUORATE, took.as_secs_f64());
+        }
         fleet
     }
 
