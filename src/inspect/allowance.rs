@@ -26,6 +26,9 @@ pub fn share_calls(
     let members = u32::try_from(members).unwrap_or(u32::MAX).max(1);
     let mut own = request.clone();
     let mut others = request;
+    if own.is_read_by_one {
+        others.new_records.clear();
+    }
     for (name, budget) in budgets(providers) {
         let Some(Usage {
             limit, room, spare, ..

@@ -88,6 +88,9 @@ pub struct InspectionRequest {
     pub nameservers: bool,
     /// Records of a service file that is not applied yet, to be read once.
     pub new_records: Vec<Record>,
+    /// Whether only the node that was asked reads them.
+    #[serde(skip)]
+    pub is_read_by_one: bool,
     /// Whether that service is only observed, so that nobody needs the right to write its records.
     #[serde(default)]
     pub observe_only: bool,

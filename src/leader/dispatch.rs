@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
 use super::delivery::Place;
-use super::pace::{Pace, time_between_passes, time_between_sweeps};
+use super::pace::{Pace, time_before_adoption, time_between_passes};
 use super::{Leader, Log};
 use quorate_rules::{
     ActionName, GuardName, Record, RegionName, Sabotage, ServiceName, ServiceState, Services,
@@ -135,7 +135,7 @@ impl<L: Log> Leader<L> {
         {
             // The services of a large directory meet in a slot of reads, so their adoptions share commits and writes.
             let wait = match service.primary() {
-                None => time_between_sweeps(loops.services.len()),
+                None => time_before_adoption(loops.services.len()),
                 Some(_) => Duration::ZERO,
             };
             self.start_loops(service, Instant::now() + wait, loops);

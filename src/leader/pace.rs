@@ -34,6 +34,11 @@ pub(super) fn time_between_sweeps(services: usize) -> Duration {
     Duration::from_millis(pause.min(LONGEST_SWEEP_PAUSE_MS) as u64)
 }
 
+/// How long a new service waits beside many others. It may be one of a large directory, whose other files go first.
+pub(super) fn time_before_adoption(services: usize) -> Duration {
+    ADOPTION_INTERVAL.min(time_between_sweeps(services) * 20)
+}
+
 /// The least time between two passes over so many services. With a few it is zero.
 pub(super) fn time_between_passes(services: usize) -> Duration {
     Duration::from_millis((services / SERVICES_PER_MS_OF_REST).min(LONGEST_REST_MS) as u64)

@@ -42,14 +42,10 @@ fn derive_serialize(config: &mut Config, public: &FileDescriptorSet) {
     config.field_attribute(".quorate.v1.ExportHistoryResponse.data", "#[serde(skip)]");
     config.field_attribute(".quorate.v1.ExportEvidenceResponse.data", "#[serde(skip)]");
     config.field_attribute(".quorate.v1.BackupResponse.data", "#[serde(skip)]");
-    config.field_attribute(
-        ".quorate.v1.PreviewServiceResponse.confirmation",
-        "#[serde(skip)]",
-    );
-    config.field_attribute(
-        ".quorate.v1.PreviewServiceResponse.allows_batches",
-        "#[serde(skip)]",
-    );
+    for field in ["confirmation", "allows_batches", "following"] {
+        let path = format!(".quorate.v1.PreviewServiceResponse.{field}");
+        config.field_attribute(path, "#[serde(skip)]");
+    }
     config.field_attribute(
         ".quorate.v1.ListMembersResponse.lease_holders",
         "#[serde(skip)]",

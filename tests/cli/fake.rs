@@ -44,8 +44,10 @@ pub struct Fake {
     pub fails_next: Mutex<Vec<ClusterError>>,
     /// No proposal is ever answered while this is set.
     pub hangs: AtomicBool,
-    /// The file of this service is proposed in vain, with an unknown outcome.
+    /// The file of this service is proposed in vain, with an unknown outcome. As in a log, so is all that follows it.
     pub lost_file: Mutex<Option<String>>,
+    /// How often a quorum was asked to confirm the state.
+    pub confirmations: AtomicUsize,
     /// The providers limit their calls.
     pub is_metered: AtomicBool,
     /// How often the members were read.
@@ -97,6 +99,7 @@ impl Fake {
             fails_next: Mutex::default(),
             hangs: AtomicBool::default(),
             lost_file: Mutex::default(),
+            confirmations: AtomicUsize::default(),
             is_metered: AtomicBool::default(),
             membership_reads: AtomicUsize::default(),
             state_reads: AtomicUsize::default(),
@@ -330,7 +333,10 @@ impl Fake {
 }
 
 impl Cluster for Fake {
-    fn catch_up(&self, _: Consistency) -> BoxFuture<'_, Result<(), ClusterError>> {
+    fn catch_up(&self, consistency: Consistency) -> BoxFuture<'_, Result<(), ClusterError>> {
+        let is_asked = consistency != Consistency::Stale;
+        self.confirmations
+            .fetch_add(is_asked.into(), Ordering::Relaxed);
         Box::pin(async move { self.failing() })
     }
 
@@ -372,7 +378,7 @@ impl Cluster for Fake {
                 && let Action::ApplyService { service, .. } = &**action
                 && self.lost_file.lock().unwrap().as_deref() == Some(service.name.as_str())
             {
-                return Err(ClusterError::OutcomeUnknown);
+                *self.fails.lock().unwrap() = Some(ClusterError::OutcomeUnknown);
             }
             self.failing().map(|()| self.apply(action))
         })

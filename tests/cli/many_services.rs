@@ -21,13 +21,16 @@ use crate::cli::{Said, World};
 use crate::page::fleet;
 
 const FILES: usize = 40;
+const RISE: &str = "\n[policy]\nrise = 5\n";
+const SHORT_LEASE: &str = "\n[policy]\nlease = '5s'\n";
+const OTHERS_PRACTICE: &str = "\n[policy]\npractice = { window = 'Sun 04:00-04:30', by = 'bob' }\n";
 
 /// Applies a directory of new services. Also returns how many connections that took.
-async fn apply(world: &World) -> (Said, usize) {
+async fn apply(world: &World, file: impl Fn(usize) -> String) -> (Said, usize) {
     let directory = world.pki.file("services");
     fs::create_dir_all(&directory).unwrap();
     for i in 0..FILES {
-        fs::write(directory.join(format!("{i:02}.toml")), fleet::file(i)).unwrap();
+        fs::write(directory.join(format!("{i:02}.toml")), file(i)).unwrap();
     }
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -67,24 +70,56 @@ fn assert_created(world: &World, said: &Said, files: impl Iterator<Item = usize>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_shares_its_connection_and_shows_progress() {
+async fn a_directory_shares_its_calls_and_ends_with_a_summary() {
     let world = World::new().await;
-    let (said, connections) = apply(&world).await;
+    let (said, connections) = apply(&world, fleet::file).await;
     assert_created(&world, &said, 0..FILES);
-    // A busy machine may leave the connection idle for too long.
+    // The list, the previews and the files. A busy machine may need some more calls for the previews.
     assert!(connections < FILES / 2, "{connections} connections");
-    said.ends(0).complains("25 of 40 files are applied");
+    let confirmations = world.fake.confirmations.load(Relaxed);
+    assert!(confirmations < FILES / 2, "{confirmations} confirmations");
+    assert_eq!(said.out.lines().last(), Some("in all: 40 created"));
+
+    let (said, _) = apply(&world, |i| fleet::file(i) + if i < 2 { RISE } else { "" }).await;
+    let summary = said.out.lines().last();
+    assert_eq!(summary, Some("in all: 2 changed, 38 unchanged"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_file_is_applied_after_a_failure() {
-    for (is_metered, lost) in [(false, 3), (false, 26), (true, 26)] {
+async fn a_warning_of_many_files_comes_once() {
+    let world = World::new().await;
+    let file = |i| format!("{}{}{SHORT_LEASE}", "\n".repeat(i), fleet::file(i));
+    let (said, _) = apply(&world, file).await;
+    let warnings: Vec<_> = said.out.lines().filter(|it| it.contains("lease")).collect();
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    assert!(warnings[0].starts_with("warning: api-1, billing-1, "));
+    assert!(warnings[0].contains(" and 32 more: "), "{warnings:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_file_is_applied_after_a_refusal() {
+    for refused in [0, 1, 26, FILES - 1] {
+        let world = World::new().await;
+        let file = |i| fleet::file(i) + if i == refused { OTHERS_PRACTICE } else { "" };
+        let (said, _) = apply(&world, file).await;
+        assert_created(&world, &said, 0..refused);
+        let left = format!("{} of 40 files left\n", FILES - refused);
+        assert!(said.out.ends_with(&left), "{}", said.out);
+        assert!(!said.err.contains("may be applied"), "{}", said.err);
+        said.complains(&format!("{refused:02}.toml: policy.practice.by"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_file_is_called_applied_after_a_lost_one() {
+    for (is_metered, lost) in [(false, 0), (false, 26), (true, 26)] {
         let world = World::new().await;
         world.fake.is_metered.store(is_metered, Relaxed);
         *world.fake.lost_file.lock().unwrap() = Some(fleet::name(lost));
-        let (said, _) = apply(&world).await;
+        let (said, _) = apply(&world, fleet::file).await;
         assert_created(&world, &said, 0..lost);
         said.complains(&format!("{lost:02}.toml: the leader changed"));
+        said.complains("files after it may be applied too");
     }
 }
 

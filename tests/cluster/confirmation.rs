@@ -225,6 +225,74 @@ async fn the_node_refuses_a_file_that_nobody_confirmed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "tier: changed"]
+async fn files_that_follow_in_one_call_pass_the_same_checks() {
+    let Some(server) = DnsServer::bind(ZONE, &["a", "b", "c", "d", "e"]) else {
+        return;
+    };
+    let regions = Regions::start().await;
+    let cluster = start(&server);
+    let mut client = Client::connect(&cluster, 1, cluster.admin_tls()).await;
+    let named = |name: &str| {
+        let file = regions.service(POLICY);
+        file.replace("name = 'app'", &format!("name = '{name}'"))
+    };
+
+    // The zone is checked with the first file, but each record has its own rights and its own provider.
+    let at_spare = named("c").replace("'main'", "'spare'");
+    let following = [
+        named("b"),
+        named("ungranted"),
+        at_spare,
+        "]".into(),
+        named("d"),
+    ];
+    let request = v1::PreviewServiceRequest {
+        toml: named("a"),
+        following: following.into(),
+        ..Default::default()
+    };
+    let first = client
+        .0
+        .preview_service(request)
+        .await
+        .unwrap()
+        .into_inner();
+    let risks = |preview: &v1::PreviewServiceResponse| -> Vec<_> {
+        let risks = preview.changes.iter().filter(|change| change.confirm);
+        risks.map(|change| change.detail.clone()).collect()
+    };
+    let [granted, ungranted] = &first.following[..] else {
+        panic!("{:?}", first.following);
+    };
+    assert_eq!(risks(granted), [""; 0]);
+    assert_eq!(
+        risks(ungranted),
+        risks(&client.preview(&named("ungranted")).await)
+    );
+    assert!(risks(ungranted)[0].starts_with("no node can write ungranted."));
+
+    let thief = named("b").replacen("name = 'b'", "name = 'thief'", 1);
+    let unknown = named("d").replace("'main'", "'mian'");
+    for (bad, is_confirmed) in [(thief, true), (unknown, true), (named("d"), false)] {
+        let mut following = vec![];
+        for toml in [named("b"), bad.clone(), named("e")] {
+            let mut confirmed = client.preview(&toml).await.confirmation;
+            if toml == bad && !is_confirmed {
+                confirmed.clear();
+            }
+            following.push(v1::ConfirmedFile { toml, confirmed });
+        }
+        let mut request = v1::ApplyServiceRequest::confirming(named("a"), &first);
+        request.following = following;
+        let answer = client.0.apply_service(request).await.unwrap().into_inner();
+        assert_eq!(answer.following.len(), 1, "{bad}");
+        let services = client.services().await;
+        assert!(services.iter().map(|it| &it.name).eq(["a", "b"]), "{bad}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
 async fn the_node_refuses_a_removal_that_nobody_confirmed() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;

@@ -8,11 +8,10 @@ use tonic::{Code, Request, Response, Status};
 
 use super::auth::caller;
 use super::errors::{EPOCH, invalid, invalid_field, refused, status};
-use super::preview::Plan;
 use super::removal::RemovalPreviews;
 use super::{
-    audit, confirmation, consequences, drill, freezes, home, manual_switch, parse, preview,
-    provider_test, providers, regions, servers,
+    audit, consequences, drill, freezes, home, manual_switch, parse, preview, provider_test,
+    providers, regions, servers, service_files,
 };
 use crate::cluster::{Cluster, ClusterError, VersionChange};
 use crate::convert;
@@ -174,6 +173,7 @@ impl AdminService for Admin {
             toml,
             remove,
             view_only,
+            following,
         } = request.into_inner();
         let answer = match parse::optional_name("remove", &remove)? {
             Some(service) if view_only => {
@@ -184,7 +184,7 @@ impl AdminService for Admin {
                     .preview(self.cluster.clone(), &by, service)
                     .await
             }
-            None => preview::preview(self.cluster.clone(), toml).await,
+            None => service_files::preview(&self.cluster, toml, following).await,
         };
         answer.map(Response::new)
     }
@@ -194,56 +194,8 @@ impl AdminService for Admin {
         request: Request<v1::ApplyServiceRequest>,
     ) -> Reply<v1::ApplyServiceResponse> {
         let by = caller(&request)?;
-        let request = request.into_inner();
-        let (service, warnings) = parse(&request.toml)?;
-        let look = |state: &ClusterState| {
-            let known = state
-                .services()
-                .get(&service.name)
-                .map(|known| known.config().policy.practice.clone());
-            (
-                known,
-                Plan::new(state, service.clone(), request.toml.clone()),
-            )
-        };
-        let ((known, plan), _) = self
-            .cluster
-            .read(v1::Consistency::Linearizable, look)
-            .await?;
-        warn_of_outdated_keys(&service.name, &request.toml);
-        let (is_known, practice) = (known.is_some(), service.policy.practice.as_ref());
-        if practice.is_some_and(|practice| practice.by != by.name)
-            && known.flatten().as_ref() != practice
-        {
-            let why = format!(
-                "only the person who enables the practice can be named here, and you are `{}`",
-                by.name
-            );
-            return Err(invalid_field("policy.practice.by", why));
-        }
-        confirmation::require_version(self.cluster.as_ref(), &service)?;
-        let confirmed = confirmation::check(&self.cluster, plan, &request).await?;
-        let action = Action::ApplyService {
-            service: Box::new(service),
-            source: request.toml,
-            by: by.name.clone(),
-            confirmed,
-        };
-        self.cluster.redirect_to_leader()?;
-        // A quorum has confirmed the state for the plan.
-        let consequences =
-            consequences::foresee_with(self.cluster.as_ref(), &action, v1::Consistency::Stale)
-                .await?;
-        let applied = self.propose(by, action).await?;
-        let result = apply_result(&applied, is_known);
-        let warnings = warnings.iter().map(describe_warning).collect();
-        let answer = v1::ApplyServiceResponse {
-            result: result.into(),
-            consequences,
-            warnings,
-            ..Default::default()
-        };
-        Ok(Response::new(earlier::with_result_flags(answer)))
+        let answer = self.apply_files(by, request.into_inner()).await;
+        answer.map(Response::new)
     }
 
     async fn remove_service(
@@ -949,12 +901,6 @@ impl AdminService for Admin {
 }
 
 /// `quoratectl` warns by itself. For other clients, the node's log is the only place.
-fn warn_of_outdated_keys(service: &ServiceName, toml: &str) {
-    for key in service_file::outdated_keys(toml) {
-        tracing::warn!(%service, line = key.line, "{}", key.message);
-    }
-}
-
 pub(super) fn describe_warning(warning: &Diagnostic) -> String {
     format!("{}: {}", warning.place(), warning.description())
 }

@@ -39,6 +39,7 @@ mod regions;
 mod removal;
 mod replication;
 mod servers;
+mod service_files;
 mod signs;
 mod status;
 pub mod verdict;

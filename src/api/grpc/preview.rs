@@ -11,8 +11,8 @@ use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-use super::admin::{apply_result, describe_warning, parse};
-use super::confirmation::{Confirmation, require_version};
+use super::admin::apply_result;
+use super::confirmation::Confirmation;
 use super::drill::inspect_all;
 use super::errors::refused;
 use super::providers::{all, inspections};
@@ -34,65 +34,6 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a node may take for its first report to a leader.
 const FIRST_REPORTS: Duration = Duration::from_secs(5);
-
-/// What a service file would change.
-pub async fn preview(
-    cluster: Arc<dyn Cluster>,
-    toml: String,
-) -> Result<v1::PreviewServiceResponse, Status> {
-    cluster.redirect_to_leader()?;
-    let (service, warnings) = parse(&toml)?;
-    let call_limits = cluster.call_limit_warnings(&service);
-    let make_plan = |state: &ClusterState| Plan::new(state, service, toml);
-    let (plan, _) = cluster
-        .read(v1::Consistency::Linearizable, make_plan)
-        .await?;
-    let plan = plan.map_err(refused)?;
-    require_version(cluster.as_ref(), plan.service.config())?;
-    let (answers, unmoved, blindness) = tokio::join!(
-        plan.ask_nodes(cluster.clone()),
-        cluster.unmoved_records(plan.service.config()),
-        too_few_sites(cluster.as_ref(), &plan.service)
-    );
-    let findings = plan.findings(cluster.as_ref(), &answers).await;
-
-    let confirmation = Confirmation::of(&plan).to_string();
-    // Callers may take an empty effect to mean that nobody has to be asked.
-    let has_risk = findings.iter().any(|finding| finding.confirm);
-    let effect = if has_risk {
-        confirmation.clone()
-    } else {
-        plan.effect.digest()
-    };
-
-    let mut changes = plan.effect_changes();
-    changes.extend(findings);
-    if changes.iter().any(|change| change.subject == "join") {
-        for stays in changes
-            .iter_mut()
-            .filter(|change| change.subject == "answer" && change.old == change.new)
-        {
-            stays.detail += " at first";
-        }
-    }
-    Ok(v1::PreviewServiceResponse {
-        service: plan.service.config().name.to_string(),
-        result: plan.result.into(),
-        warnings: warnings
-            .iter()
-            .map(describe_warning)
-            .chain(blindness.map(|why| format!("no failover would happen: {why}")))
-            .chain(call_limits)
-            .chain(unmoved)
-            .collect(),
-        changes,
-        effect,
-        confirmation,
-        allows_batches: cluster.allows_batches(plan.service.config()),
-        failover_time: plan.failover_time(cluster.as_ref(), &answers),
-        consequences: plan.consequences,
-    })
-}
 
 /// Why the sites could not agree on an outage. In a new cluster, and after an election, their first reports are waited for.
 async fn too_few_sites(cluster: &dyn Cluster, service: &ServiceState) -> Option<String> {
@@ -200,7 +141,7 @@ pub async fn preview_removal(
 
 /// What the state says about a new service file, and what only the nodes can say.
 pub(super) struct Plan {
-    result: v1::ApplyResult,
+    pub result: v1::ApplyResult,
     pub effect: Effect,
     /// The service as it is, and as it would be.
     old_service: Option<Service>,
@@ -211,12 +152,14 @@ pub(super) struct Plan {
     /// The records that it takes over, and the probes that it did not have.
     pub records: Vec<Record>,
     probes: Vec<(RegionName, Probe)>,
+    /// Whether all nodes check the zones of these records for another file.
+    pub has_checked_zones: bool,
     /// The regions that the service did not have in this form.
     new_regions: Vec<Region>,
     /// A heartbeat that is too slow for `max_replication_lag`.
     slow_heartbeat: Option<SlowHeartbeat>,
     lease_changes: Vec<ServiceChange>,
-    consequences: Option<v1::Consequences>,
+    pub consequences: Option<v1::Consequences>,
     /// Whether the cluster's version takes any part of a region for that region.
     adopts_parts: bool,
     /// Whether a freeze holds the regions and servers that would join.
@@ -296,12 +239,63 @@ impl Plan {
             earlier_switch,
             records,
             probes,
+            has_checked_zones: false,
             new_regions,
             slow_heartbeat,
             lease_changes,
             consequences,
             adopts_parts: state.version().number.places_targets(),
         })
+    }
+
+    /// What the file would change. `warnings` are about its text.
+    pub async fn preview(
+        self,
+        cluster: Arc<dyn Cluster>,
+        mut warnings: Vec<String>,
+    ) -> v1::PreviewServiceResponse {
+        let service = self.service.config();
+        let (answers, unmoved, blindness) = tokio::join!(
+            self.ask_nodes(cluster.clone()),
+            cluster.unmoved_records(service),
+            too_few_sites(cluster.as_ref(), &self.service)
+        );
+        warnings.extend(blindness.map(|why| format!("no failover would happen: {why}")));
+        warnings.extend(cluster.call_limit_warnings(service));
+        warnings.extend(unmoved);
+        let findings = self.findings(cluster.as_ref(), &answers).await;
+
+        let confirmation = Confirmation::of(&self).to_string();
+        // Callers may take an empty effect to mean that nobody has to be asked.
+        let has_risk = findings.iter().any(|finding| finding.confirm);
+        let effect = if has_risk {
+            confirmation.clone()
+        } else {
+            self.effect.digest()
+        };
+
+        let mut changes = self.effect_changes();
+        changes.extend(findings);
+        if changes.iter().any(|change| change.subject == "join") {
+            for stays in changes
+                .iter_mut()
+                .filter(|change| change.subject == "answer" && change.old == change.new)
+            {
+                stays.detail += " at first";
+            }
+        }
+        v1::PreviewServiceResponse {
+            service: service.name.to_string(),
+            result: self.result.into(),
+            warnings,
+            changes,
+            effect,
+            confirmation,
+            allows_batches: cluster.allows_batches(service),
+            failover_time: self.failover_time(cluster.as_ref(), &answers),
+            consequences: self.consequences,
+            following: vec![],
+        }
     }
 
     /// Identifies all that the findings depend on, besides what the nodes see.
@@ -362,6 +356,18 @@ impl Plan {
             },
             ..InspectionRequest::default()
         };
+        if self.has_checked_zones && !self.records.is_empty() {
+            let brief = InspectionRequest {
+                is_read_by_one: true,
+                ..inspection.clone()
+            };
+            let answers = all(inspect_all(cluster.clone(), brief)).await;
+            let readings = inspections(&answers).flat_map(|(_, found)| &found.new_records);
+            let writable = readings.flatten().filter(|it| it.refusal.is_none());
+            if writable.count() >= self.records.len() {
+                return answers;
+            }
+        }
         all(inspect_all(cluster, inspection)).await
     }
 

@@ -1,24 +1,25 @@
-//! `quoratectl service apply`: shows what all files would change, then changes one service after the other.
+//! `quoratectl service apply`: shows what all files would change, then applies them in their order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::iter::once;
 use std::path::PathBuf;
 
 use clap::Args;
-use futures::future::join_all;
 use serde::Serialize;
 
-use super::batches::Batches;
+use super::batches::{self, Queue};
 use super::fences::Fences;
 use super::preview::{self, ask};
 use super::removal::Removal;
 use super::sources::{self, Earlier, Source};
+use super::summary;
 use crate::verdict::active_verdict;
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::consequences;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::{Output, Screen, printable};
 use quorate_proto::v1::{self, ApplyResult, PreviewServiceResponse, ServiceChange};
-use quorate_rules::{ProviderName, Record, Service};
+use quorate_rules::{Record, Service};
 use quorate_service_file as service_file;
 use quorate_service_file::difference::{self, SettingChange};
 
@@ -78,6 +79,30 @@ struct Plan<'s> {
     taken: Vec<String>,
 }
 
+/// A file to apply.
+struct Change<'s> {
+    source: &'s Source,
+    file: Applied,
+    answer: Option<v1::ApplyServiceResponse>,
+}
+
+impl Change<'_> {
+    fn needs_call(&self) -> bool {
+        match &self.answer {
+            Some(answer) => answer.result() == ApplyResult::Unspecified,
+            // A pipeline applies its directory at every commit, and must not fill the audit log with files that did not change.
+            None => !(self.source.is_found && self.file.preview.result() == ApplyResult::Unchanged),
+        }
+    }
+}
+
+/// What the command has done so far.
+#[derive(Default)]
+struct Done {
+    results: Vec<ApplyResult>,
+    removed: usize,
+}
+
 /// One run of the command.
 struct Run<'a> {
     arguments: Arguments,
@@ -103,9 +128,7 @@ pub(super) async fn run(
                 .hint("`quoratectl service remove NAME` removes one service"),
         );
     }
-    for source in &sources {
-        screen.warn_of_outdated_keys(&source.file, &source.text);
-    }
+    summary::warn_of_outdated_keys(&sources, screen);
     let services = read_services(&sources, arguments.prune)?;
     let session = &session.keeping_connection();
     let request = v1::ListServicesRequest {
@@ -134,15 +157,24 @@ pub(super) async fn run(
     if run.arguments.dry_run || must_confirm {
         plan.print_for_programs(screen)?;
     }
+    let is_long = plan.files.len() + plan.successors.len() + plan.removals.len() > 1;
+    let has_summary = is_long && screen.format == Output::Table;
     if run.arguments.dry_run {
+        if has_summary {
+            writeln!(screen.out, "in all, a dry run: {}", plan.counts())?;
+        }
         let is_wanted = run.arguments.exit_code && plan.changes_anything();
         return Ok(if is_wanted { Exit::Differs } else { Exit::Done });
     }
     if must_confirm {
         ask(screen)?;
     }
-    run.carry_out(plan, screen).await?;
-    Ok(Exit::Done)
+    let (files, mut done) = (plan.files.len() + plan.successors.len(), Done::default());
+    let outcome = run.carry_out(plan, &mut done, screen).await;
+    if has_summary {
+        writeln!(screen.out, "in all: {}", done.describe(files))?;
+    }
+    outcome.map(|()| Exit::Done)
 }
 
 /// The service in each file; `None` where it has mistakes, which the cluster names. Refuses files that switch the same record.
@@ -176,7 +208,25 @@ fn read_services(sources: &[Source], needs_all: bool) -> Result<Vec<Option<Servi
     sources.iter().map(read).collect()
 }
 
+impl Done {
+    fn describe(&self, files: usize) -> String {
+        let counts = summary::counts(&self.results, self.removed);
+        match files - self.results.len() {
+            0 => counts,
+            left if counts.is_empty() => format!("{left} of {files} files left"),
+            left => format!("{counts}; {left} of {files} files left"),
+        }
+    }
+}
+
 impl Plan<'_> {
+    fn counts(&self) -> String {
+        let files = self.files.iter().map(|(_, file)| file.preview.result());
+        let successors = self.successors.iter().map(|_| ApplyResult::Created);
+        let results: Vec<_> = files.chain(successors).collect();
+        summary::counts(&results, self.removals.len())
+    }
+
     fn changes_anything(&self) -> bool {
         let is_changed = |(_, file): &(_, Applied)| file.preview.result() != ApplyResult::Unchanged;
         self.files.iter().any(is_changed) || !self.removals.is_empty()
@@ -224,7 +274,7 @@ impl Run<'_> {
             let sharing = service.iter().flat_map(|new| old_fences.shared_with(new));
             let replaces: Vec<_> = sharing.map(|place| pruned[place].0.clone()).collect();
             match service.as_ref().filter(|_| !replaces.is_empty()) {
-                None => files.push((source, service.as_ref())),
+                None => files.push(source),
                 Some(service) => plan.successors.push((
                     source,
                     Successor {
@@ -309,32 +359,39 @@ impl Run<'_> {
     /// Previews files, and shows them in their order.
     async fn preview_all<'s>(
         &self,
-        files: Vec<(&'s Source, Option<&Service>)>,
+        files: Vec<&'s Source>,
         screen: &mut Screen<'_>,
     ) -> Result<Vec<(&'s Source, Applied)>, Failure> {
-        // Each preview calls the providers from every node. Only the cluster knows which of them can take many at a time.
-        let mut allowed = BTreeSet::new();
+        let is_alone = files.len() == 1;
         let mut previews = vec![];
-        let mut batches = Batches::new(files, "compared");
-        while let Some(batch) = batches.next(screen, |(_, service)| {
-            allowed.contains(&service.map(providers))
-        })? {
-            let answers = join_all(batch.iter().map(|(source, _)| self.preview(source))).await;
-            for ((source, service), answer) in batch.into_iter().zip(answers) {
-                let answer = answer?;
-                if answer.allows_batches && service.is_some() {
-                    allowed.insert(service.map(providers));
-                }
-                previews.push((source, self.show(source, answer, &[], screen)?));
+        let mut queue = Queue::new(files, "compared");
+        while let Some(first) = queue.next(screen)? {
+            let texts = queue.files.iter().map(|source| source.text.as_str());
+            let mut answer = self
+                .preview(first, batches::following(texts).collect())
+                .await?;
+            let following = std::mem::take(&mut answer.following).into_iter();
+            let following = following.map_while(|it| Some((queue.files.pop_front()?, it)));
+            for (source, answer) in once((first, answer)).chain(following) {
+                previews.push((source, self.show(source, answer, &[], is_alone, screen)?));
             }
+        }
+        if !is_alone && screen.format == Output::Table {
+            let warnings = summary::warnings(previews.iter().map(|(_, file)| &file.preview));
+            screen.out.write_all(warnings.as_bytes())?;
         }
         Ok(previews)
     }
 
-    /// Asks what a file would change.
-    async fn preview(&self, source: &Source) -> Result<PreviewServiceResponse, Failure> {
+    /// Asks what a file would change, and perhaps those that follow it.
+    async fn preview(
+        &self,
+        source: &Source,
+        following: Vec<String>,
+    ) -> Result<PreviewServiceResponse, Failure> {
         let request = v1::PreviewServiceRequest {
             toml: source.text.clone(),
+            following,
             ..Default::default()
         };
         let preview = self
@@ -350,6 +407,7 @@ impl Run<'_> {
         source: &Source,
         mut preview: PreviewServiceResponse,
         taken: &[String],
+        with_warnings: bool,
         screen: &mut Screen<'_>,
     ) -> Result<Applied, Failure> {
         let is_taken = |change: &ServiceChange| {
@@ -369,14 +427,18 @@ impl Run<'_> {
             .map(|old| difference::between(old, &source.text))
             .unwrap_or_default();
 
-        let has_news =
-            !(preview.changes.is_empty() && preview.warnings.is_empty() && settings.is_empty())
-                || preview.consequences.is_some()
-                || preview.failover_time.is_some();
+        let warnings = if with_warnings {
+            &preview.warnings[..]
+        } else {
+            &[]
+        };
+        let has_news = !(preview.changes.is_empty() && warnings.is_empty() && settings.is_empty())
+            || preview.consequences.is_some()
+            || preview.failover_time.is_some();
         if screen.format == Output::Table && (has_news || self.arguments.dry_run) {
             screen
                 .out
-                .write_all(preview::describe(&preview, &settings).as_bytes())?;
+                .write_all(preview::describe(&preview, &settings, warnings).as_bytes())?;
         }
         Ok(Applied {
             file: source.file.clone(),
@@ -400,22 +462,25 @@ impl Run<'_> {
     }
 
     /// Stops at the first refusal. Removals come late, so that a refusal leaves as much protected as it can.
-    async fn carry_out(&self, plan: Plan<'_>, screen: &mut Screen<'_>) -> Result<(), Failure> {
-        let mut files = Batches::new(plan.files, "applied");
-        while let Some((source, file)) = files.next_file(screen)? {
-            self.apply(source, file, screen).await?;
-        }
+    async fn carry_out(
+        &self,
+        plan: Plan<'_>,
+        done: &mut Done,
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
+        self.apply(plan.files, done, screen).await?;
         let mut removals = plan.removals;
         for (source, successor) in plan.successors {
             let replaced =
                 removals.extract_if(.., |removal| successor.replaces.contains(&removal.service));
-            self.remove(replaced.collect(), screen).await?;
+            self.remove(replaced.collect(), done, screen).await?;
             let take_over = async {
-                let file = self.show(source, self.preview(source).await?, &plan.taken, screen)?;
+                let preview = self.preview(source, vec![]).await?;
+                let file = self.show(source, preview, &plan.taken, true, screen)?;
                 if self.must_confirm(&file) {
                     ask(screen)?;
                 }
-                self.apply(source, file, screen).await
+                self.apply(vec![(source, file)], done, screen).await
             };
             take_over.await.map_err(|failure| {
                 let old = successor.replaces.join(" and ");
@@ -425,53 +490,94 @@ impl Run<'_> {
                 ))
             })?;
         }
-        self.remove(removals, screen).await
+        self.remove(removals, done, screen).await
     }
 
     async fn apply(
         &self,
-        source: &Source,
-        mut file: Applied,
+        files: Vec<(&Source, Applied)>,
+        done: &mut Done,
         screen: &mut Screen<'_>,
     ) -> Result<(), Failure> {
-        let mut news = String::new();
-        // A pipeline applies its directory at every commit, and must not fill the audit log with files that did not change.
-        if !(source.is_found && file.preview.result() == ApplyResult::Unchanged) {
-            let request = v1::ApplyServiceRequest::confirming(source.text.clone(), &file.preview);
-            let answer = self
-                .session
-                .call(Kind::Write, request, Admin::apply_service)
-                .await;
-            let answer = answer.map_err(|failure| in_file(source, failure))?;
-            file.preview.result = answer.result;
-            news = consequences::update(&mut file.preview.consequences, answer.consequences);
-        }
-        file.applied = true;
-        let line = |file: &Applied| {
-            format!(
-                "{}: {}\n{news}",
-                printable(&file.preview.service),
-                file.preview.result()
-            )
+        let change = |(source, file)| Change {
+            source,
+            file,
+            answer: None,
         };
-        Ok(screen.event(&file, line)?)
+        let mut queue = Queue::new(files.into_iter().map(change).collect(), "applied");
+        while let Some(mut change) = queue.next(screen)? {
+            if change.needs_call() {
+                self.send(&mut change, &mut queue.files).await?;
+            }
+            let Change {
+                mut file, answer, ..
+            } = change;
+            let mut news = String::new();
+            if let Some(answer) = answer {
+                file.preview.result = answer.result;
+                news = consequences::update(&mut file.preview.consequences, answer.consequences);
+            }
+            file.applied = true;
+            done.results.push(file.preview.result());
+            screen.event(&file, |Applied { preview, .. }| {
+                format!(
+                    "{}: {}\n{news}",
+                    printable(&preview.service),
+                    preview.result()
+                )
+            })?;
+        }
+        Ok(())
     }
 
-    async fn remove(&self, removals: Vec<Removal>, screen: &mut Screen<'_>) -> Result<(), Failure> {
+    /// Applies a file, and perhaps some of the `later` ones. Gives each its answer.
+    async fn send(
+        &self,
+        first: &mut Change<'_>,
+        later: &mut VecDeque<Change<'_>>,
+    ) -> Result<(), Failure> {
+        // The last call has met a race, and tried files beyond this one.
+        let has_gap = later.iter().any(|change| change.answer.is_some());
+        let following = later.iter_mut().filter(|it| !has_gap && it.needs_call());
+        let mut following: Vec<_> = following.take(batches::FOLLOWING).collect();
+        let texts = batches::following(following.iter().map(|it| it.source.text.as_str()));
+        let confirmed = |(toml, change): (String, &&mut Change<'_>)| v1::ConfirmedFile {
+            toml,
+            confirmed: change.file.preview.confirmation.clone(),
+        };
+        let mut request =
+            v1::ApplyServiceRequest::confirming(first.source.text.clone(), &first.file.preview);
+        request.following = texts.zip(&following).map(confirmed).collect();
+
+        let call = self
+            .session
+            .call(Kind::Write, request, Admin::apply_service);
+        let mut answer = call.await.map_err(|mut failure| {
+            if has_gap || !following.is_empty() && failure.exit == Exit::OutcomeUnknown {
+                failure.message += "; files after it may be applied too";
+            }
+            in_file(first.source, failure)
+        })?;
+        for (change, answer) in following.iter_mut().zip(answer.following.drain(..)) {
+            change.answer = Some(answer);
+        }
+        first.answer = Some(answer);
+        Ok(())
+    }
+
+    async fn remove(
+        &self,
+        removals: Vec<Removal>,
+        done: &mut Done,
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
         for mut removal in removals {
             removal.carry_out(self.session).await?;
+            done.removed += 1;
             screen.event(&removal, Removal::done)?;
         }
         Ok(())
     }
-}
-
-fn providers(service: &Service) -> BTreeSet<&ProviderName> {
-    service
-        .records
-        .iter()
-        .map(|record| &record.provider)
-        .collect()
 }
 
 fn in_file(source: &Source, mut failure: Failure) -> Failure {

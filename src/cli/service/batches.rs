@@ -1,73 +1,52 @@
-//! Divides the files of `service apply` into those that are previewed together, and reports how many are done.
+//! Divides the files of `service apply` into calls, and reports how many are done.
 
+use std::collections::VecDeque;
 use std::io;
-use std::iter::Peekable;
-use std::vec;
+use std::time::{Duration, Instant};
 
 use quorate_client::output::Screen;
 
-/// How many files are previewed at a time.
-const BATCH: usize = 8;
-/// So many files go one by one first: a small directory is quick without a burst of provider calls.
-const SINGLE_FILES: usize = 24;
-/// After so many files a person learns how far the command is.
-const PROGRESS_EVERY: usize = 25;
+/// How many files may follow the first of a call, and how long they may be together.
+pub(super) const FOLLOWING: usize = 128;
+const FOLLOWING_BYTES: usize = 512 * 1024;
+/// How often a person learns how far the command is.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) struct Batches<T> {
-    files: Peekable<vec::IntoIter<T>>,
+/// The texts that go into one call after its first file.
+pub(super) fn following<'t>(texts: impl Iterator<Item = &'t str>) -> impl Iterator<Item = String> {
+    let fitting = texts.scan(FOLLOWING_BYTES, |room, text| {
+        *room = room.checked_sub(text.len())?;
+        Some(text.to_owned())
+    });
+    fitting.take(FOLLOWING)
+}
+
+/// The files that are left.
+pub(super) struct Queue<T> {
+    pub files: VecDeque<T>,
     total: usize,
-    /// The number in the last line of progress.
-    reported: usize,
+    reported_at: Instant,
     /// What is done to the files, such as `applied`.
     verb: &'static str,
 }
 
-impl<T> Batches<T> {
+impl<T> Queue<T> {
     pub fn new(files: Vec<T>, verb: &'static str) -> Self {
         Self {
             total: files.len(),
-            files: files.into_iter().peekable(),
-            reported: 0,
+            files: files.into(),
+            reported_at: Instant::now(),
             verb,
         }
     }
 
-    pub fn next_file(&mut self, screen: &mut Screen<'_>) -> io::Result<Option<T>> {
-        let done = self.total - self.files.len();
-        let Some(file) = self.files.next() else {
-            return Ok(None);
-        };
-        if done >= self.reported + PROGRESS_EVERY {
-            self.reported += PROGRESS_EVERY;
-            screen.progress(&format!(
-                "{} of {} files are {}",
-                self.reported, self.total, self.verb
-            ))?;
+    /// Takes the first file of the next call.
+    pub fn next(&mut self, screen: &mut Screen<'_>) -> io::Result<Option<T>> {
+        if self.reported_at.elapsed() >= PROGRESS_INTERVAL && !self.files.is_empty() {
+            self.reported_at = Instant::now();
+            let done = self.total - self.files.len();
+            screen.progress(&format!("{done} of {} files are {}", self.total, self.verb))?;
         }
-        Ok(Some(file))
-    }
-
-    /// The next files, in their order. One that `shares` rejects comes alone.
-    pub fn next(
-        &mut self,
-        screen: &mut Screen<'_>,
-        shares: impl Fn(&T) -> bool,
-    ) -> io::Result<Option<Vec<T>>> {
-        let done = self.total - self.files.len();
-        let Some(first) = self.next_file(screen)? else {
-            return Ok(None);
-        };
-        let size = if done >= SINGLE_FILES && shares(&first) {
-            BATCH
-        } else {
-            1
-        };
-        let mut batch = vec![first];
-        while batch.len() < size
-            && let Some(file) = self.files.next_if(&shares)
-        {
-            batch.push(file);
-        }
-        Ok(Some(batch))
+        Ok(self.files.pop_front())
     }
 }

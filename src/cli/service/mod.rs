@@ -8,6 +8,7 @@ mod init;
 mod preview;
 mod removal;
 mod sources;
+mod summary;
 
 use std::path::PathBuf;
 

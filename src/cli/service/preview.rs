@@ -19,7 +19,11 @@ pub(super) fn ask(screen: &mut Screen<'_>) -> Result<(), Failure> {
 }
 
 /// What a file would change.
-pub(super) fn describe(preview: &PreviewServiceResponse, settings: &[SettingChange]) -> String {
+pub(super) fn describe(
+    preview: &PreviewServiceResponse,
+    settings: &[SettingChange],
+    warnings: &[String],
+) -> String {
     let service = printable(&preview.service);
     let mut follows = preview.consequences.clone().unwrap_or_default();
     let mut text = match preview.result() {
@@ -46,7 +50,7 @@ pub(super) fn describe(preview: &PreviewServiceResponse, settings: &[SettingChan
     if let Some(time) = &preview.failover_time {
         let _ = writeln!(text, "  {}", printable(&time.detail));
     }
-    for warning in &preview.warnings {
+    for warning in warnings {
         let _ = writeln!(text, "  warning: {}", printable(warning));
     }
     text

@@ -31,9 +31,9 @@ impl Removal {
         screen: &mut Screen<'_>,
     ) -> Result<Self, Failure> {
         let request = v1::PreviewServiceRequest {
-            toml: String::new(),
             remove: service.clone(),
             view_only: true,
+            ..Default::default()
         };
         let v1::PreviewServiceResponse {
             mut changes,

@@ -20,7 +20,7 @@ use quorate_telling::ClusterState;
 /// A zone that has had no check for so many of its periods counts as failed.
 const PERIODS: u32 = 3;
 /// How many checks a provider gets at one look, if its calls are not limited.
-const CHECKS_AT_ONCE: usize = 20;
+const CHECKS_AT_ONCE: usize = 100;
 
 #[derive(Debug, Default)]
 pub(super) struct Book {
