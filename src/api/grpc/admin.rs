@@ -900,7 +900,6 @@ impl AdminService for Admin {
     }
 }
 
-/// `quoratectl` warns by itself. For other clients, the node's log is the only place.
 pub(super) fn describe_warning(warning: &Diagnostic) -> String {
     format!("{}: {}", warning.place(), warning.description())
 }

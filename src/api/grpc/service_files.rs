@@ -34,6 +34,9 @@ const PREVIEWS_AT_ONCE: usize = 16;
 const LAST_BEGINNING: Duration = Duration::from_secs(1);
 const LAST_ANSWER: Duration = Duration::from_secs(9);
 
+/// If the first file's commit takes longer, as on slow disks, the caller may not wait for a second one.
+const SLOW_COMMIT: Duration = Duration::from_secs(3);
+
 /// A file without mistakes.
 struct File {
     service: Service,
@@ -88,6 +91,7 @@ impl File {
     }
 }
 
+/// `quoratectl` warns by itself. For other clients, the node's log is the only place.
 fn warn_of_outdated_keys(service: &ServiceName, toml: &str) {
     for key in service_file::outdated_keys(toml) {
         tracing::warn!(%service, line = key.line, "{}", key.message);
@@ -143,8 +147,12 @@ impl Admin {
         by: Actor,
         mut request: v1::ApplyServiceRequest,
     ) -> Result<v1::ApplyServiceResponse, Status> {
+        let began = Instant::now();
         let following = std::mem::take(&mut request.following);
         let first = self.apply_file(&by, request).await?;
+        if following.is_empty() || began.elapsed() > SLOW_COMMIT {
+            return Ok(first);
+        }
         let following = self.apply_following(&by, following).await;
         Ok(v1::ApplyServiceResponse { following, ..first })
     }
@@ -185,9 +193,6 @@ impl Admin {
         by: &Actor,
         files: Vec<v1::ConfirmedFile>,
     ) -> Vec<v1::ApplyServiceResponse> {
-        if files.is_empty() {
-            return vec![];
-        }
         // The commit of the first file has confirmed the state.
         let copy = self.cluster.read(Consistency::Stale, ClusterState::clone);
         let Ok((mut copy, _)) = copy.await else {
