@@ -374,6 +374,10 @@ impl Cluster for Fake {
             if self.hangs.load(Ordering::Relaxed) {
                 std::future::pending::<()>().await;
             }
+            // A real proposal uses tokio's budget, and so may have to yield.
+            for _ in 0..8 {
+                tokio::task::consume_budget().await;
+            }
             if let Action::Audited { action, .. } = &action
                 && let Action::ApplyService { service, .. } = &**action
                 && self.lost_file.lock().unwrap().as_deref() == Some(service.name.as_str())

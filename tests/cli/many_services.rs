@@ -64,6 +64,8 @@ fn assert_created(world: &World, said: &Said, files: impl Iterator<Item = usize>
     assert_eq!(named.collect::<Vec<_>>(), wanted, "{}", said.err);
 
     let state = fleet::state_of(&world.fake);
+    let revision = |name: &String| state.services()[name.as_str()].revision();
+    assert!(wanted.iter().map(revision).is_sorted());
     let present = state.services().keys().map(ToString::to_string);
     let new: BTreeSet<_> = present.filter(|name| name != "app").collect();
     assert_eq!(new, BTreeSet::from_iter(wanted));
@@ -105,6 +107,7 @@ async fn no_file_is_applied_after_a_refusal() {
         assert_created(&world, &said, 0..refused);
         let left = format!("{} of 40 files left\n", FILES - refused);
         assert!(said.out.ends_with(&left), "{}", said.out);
+        assert!(said.out.contains("you cannot apply it"), "{}", said.out);
         assert!(!said.err.contains("may be applied"), "{}", said.err);
         said.complains(&format!("{refused:02}.toml: policy.practice.by"));
     }

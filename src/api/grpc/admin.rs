@@ -184,7 +184,7 @@ impl AdminService for Admin {
                     .preview(self.cluster.clone(), &by, service)
                     .await
             }
-            None => service_files::preview(&self.cluster, toml, following).await,
+            None => service_files::preview(&self.cluster, &by, toml, following).await,
         };
         answer.map(Response::new)
     }

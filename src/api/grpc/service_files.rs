@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
+use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
@@ -100,6 +101,7 @@ fn warn_of_outdated_keys(service: &ServiceName, toml: &str) {
 
 pub(super) async fn preview(
     cluster: &Arc<dyn Cluster>,
+    by: &Actor,
     toml: String,
     following: Vec<String>,
 ) -> Result<v1::PreviewServiceResponse, Status> {
@@ -116,7 +118,11 @@ pub(super) async fn preview(
         let of_plan: Vec<_> = plan.records.iter().map(Record::zone_place).collect();
         plan.has_checked_zones = of_plan.iter().all(|zone| zones.contains(zone));
         zones.extend(of_plan);
-        Ok::<_, Status>(plan.preview(cluster.clone(), file.warnings()))
+        // The right person may apply what another has previewed.
+        let mut warnings = file.warnings();
+        let refusal = file.check_practice(&state, by).err();
+        warnings.extend(refusal.map(|why| format!("you cannot apply it: {}", why.message())));
+        Ok::<_, Status>(plan.preview(cluster.clone(), warnings))
     };
     let (first, following) = compute(|| {
         let first = prepare(first)?;
@@ -209,7 +215,8 @@ impl Admin {
             let applied = self.propose(by.clone(), action).await;
             applied.map(|_| answer).unwrap_or_default()
         };
-        join_all(rehearsed.into_iter().map(propose)).await
+        // When a task has used up its budget, tokio wakes its futures in another order.
+        unconstrained(join_all(rehearsed.into_iter().map(propose))).await
     }
 
     /// The action for a file and its answer, unless the file needs a call of its own.

@@ -73,7 +73,11 @@ pub(super) fn parse(text: &str) -> Result<Spanned<DeTable<'_>>, Vec<Mistake>> {
     mistakes.extend(unclosed);
     mistakes.extend(errors.iter().map(|error| {
         let message = error.message().replace('\n', "; ");
-        Mistake::new(error.span().unwrap_or(0..0), message, None)
+        let span = error.span().unwrap_or(0..0);
+        let is_header = text.get(..span.start).is_some_and(|it| it.ends_with("\n["));
+        let hint = (is_header && message == "duplicate key")
+            .then_some("the file has this table already: move these keys there");
+        Mistake::new(span, message, hint)
     }));
     let line_ends: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
     let line = |offset: usize| line_ends.partition_point(|end| *end < offset);
@@ -254,6 +258,13 @@ mod tests {
             .iter()
             .map(|it| (line(it), it.message.clone()))
             .collect()
+    }
+
+    #[test]
+    fn a_second_table_of_one_name_has_a_hint() {
+        let has_hint = |text| parse(text).unwrap_err()[0].hint.is_some();
+        assert!(has_hint("[policy]\nfall = 3\n[policy]\nrise = 3\n"));
+        assert!(!has_hint("[policy]\nfall = 3\nfall = 4\n"));
     }
 
     #[test]

@@ -161,7 +161,11 @@ pub(super) async fn run(
     let has_summary = is_long && screen.format == Output::Table;
     if run.arguments.dry_run {
         if has_summary {
-            writeln!(screen.out, "in all, a dry run: {}", plan.counts())?;
+            writeln!(
+                screen.out,
+                "in all, a dry run: {}",
+                plan.counts(&run.present)
+            )?;
         }
         let is_wanted = run.arguments.exit_code && plan.changes_anything();
         return Ok(if is_wanted { Exit::Differs } else { Exit::Done });
@@ -220,9 +224,15 @@ impl Done {
 }
 
 impl Plan<'_> {
-    fn counts(&self) -> String {
+    fn counts(&self, present: &BTreeMap<String, String>) -> String {
         let files = self.files.iter().map(|(_, file)| file.preview.result());
-        let successors = self.successors.iter().map(|_| ApplyResult::Created);
+        let successors = self.successors.iter().map(|(_, successor)| {
+            if present.contains_key(&successor.service) {
+                ApplyResult::Changed
+            } else {
+                ApplyResult::Created
+            }
+        });
         let results: Vec<_> = files.chain(successors).collect();
         summary::counts(&results, self.removals.len())
     }
