@@ -7,6 +7,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::adopt_choice::Found;
+use super::errands::in_turn;
 use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
 use super::write::{Obstacle, TEXT_LIMIT};
@@ -281,8 +282,8 @@ impl<L: Log> Leader<L> {
         if let Some(ticket) = self.read_ticket(lane, &[record]) {
             ticket.wait().await;
         }
-        let reading = provider
-            .read(record)
+        let turn = self.errand_turn(record).await;
+        let reading = in_turn(turn, Box::pin(provider.read(record)))
             .await
             .map_err(|error| Obstacle::of_provider(record, &error))?;
         Ok((reading, provider.fence_place(record)))

@@ -14,6 +14,7 @@ use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use super::errands::in_turn;
 use super::pace::{Backoff, Pace, is_adopting};
 use super::tenure::WriteOutcomes;
 use super::turns::WriteTurn;
@@ -279,7 +280,17 @@ impl<L: Log> Leader<L> {
             None
         };
         attempts.is_in_rush = false;
-        Box::pin(self.write_records(assignment, attempts)).await
+        if assignment.is_urgent {
+            return Box::pin(self.write_records(assignment, attempts)).await;
+        }
+
+        let turn = Box::pin(self.errand_turn(&assignment.records[0].record));
+        let turn = self.unless_superseded(assignment.service, assignment.fence.epoch, turn);
+        in_turn(
+            turn.await?,
+            Box::pin(self.write_records(assignment, attempts)),
+        )
+        .await
     }
 
     /// Tries once to write each record that the provider does not hold yet.

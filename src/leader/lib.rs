@@ -17,6 +17,7 @@ mod adopt_choice;
 mod changes;
 mod delivery;
 mod dispatch;
+mod errands;
 mod gates;
 mod guards;
 mod high_ttl;
@@ -178,6 +179,7 @@ pub struct Leader<L> {
     cues: pace::Cues,
     changes: changes::Changes,
     rushes: rush::Rushes,
+    errands: errands::Errands,
 }
 
 impl<L: Log> Leader<L> {
@@ -216,6 +218,7 @@ impl<L: Log> Leader<L> {
         let leader = Arc::new(Self {
             log,
             rushes: rush::Rushes::new(&context.providers),
+            errands: errands::Errands::new(&context.providers),
             context,
             tenure,
             reports,

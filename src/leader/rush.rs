@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::delivery::Assignment;
+use super::errands::in_turn;
 use super::pace::is_planned;
 use super::plan::WriteDecision;
 use super::write::{Attempt, Interruption, Order};
@@ -114,16 +115,6 @@ impl Rush {
         burst.switches > self.first_few && (Instant::now() < burst.ends || self.is_writing())
     }
 
-    /// Runs the write of a planned switch in its turn. One that hangs gives the turn away, and goes on.
-    async fn in_planned_turn<T>(&self, mut write: impl Future<Output = T> + Unpin) -> T {
-        let turn = self.planned_turns.acquire().await;
-        if let Ok(result) = timeout(ANSWER_PATIENCE, &mut write).await {
-            return result;
-        }
-        drop(turn);
-        write.await
-    }
-
     /// Counts a switch. Returns whether it comes after the first few.
     fn join(&self) -> bool {
         let now = Instant::now();
@@ -209,8 +200,8 @@ impl<L: Log> Leader<L> {
                 .is_some_and(|open| is_planned(service, &open.cause))
         });
         if can_wait {
-            rush.in_planned_turn(Box::pin(self.under_lease(writes)))
-                .await?
+            let turn = rush.planned_turns.acquire().await.ok();
+            in_turn(turn, Box::pin(self.under_lease(writes))).await?
         } else {
             self.under_lease(writes).await?
         }

@@ -1,6 +1,7 @@
 //! Many services switch at a provider that can write without a read.
 
 use super::*;
+use crate::errands::ERRANDS_AT_ONCE;
 use crate::rush::{LONGEST_READ_DELAY, PLANNED_WRITES_AT_ONCE};
 use quorate_rules::{DomainName, RecordType, Service};
 
@@ -227,6 +228,26 @@ async fn a_failover_does_not_queue_behind_a_drain() {
     assert_eq!(after.complete_switches, SERVICES);
 
     let allowed = FIRST_FEW + PLANNED_WRITES_AT_ONCE + 1;
+    let Zone {
+        arrivals,
+        longest_queue,
+        ..
+    } = after.zone;
+    assert!(longest_queue <= allowed, "{longest_queue}");
+    assert!(arrivals[..allowed].contains(&last_name()), "{arrivals:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_does_not_queue_behind_the_writes_of_new_files() {
+    let mut cluster = cluster_with_outage(1);
+    for mut app in (0..SERVICES - 1).map(dual_stack) {
+        app.records[0].ttl += 1;
+        cluster.apply_service(&app);
+    }
+    let after = lead(cluster, SECOND * 2, |_| {}).await;
+    assert_eq!(after.complete_switches, SERVICES);
+
+    let allowed = ERRANDS_AT_ONCE + 1;
     let Zone {
         arrivals,
         longest_queue,
