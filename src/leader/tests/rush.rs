@@ -35,6 +35,12 @@ impl Zone {
             fence: FenceReading::Present(fence.clone()),
         }
     }
+
+    fn assert_failover_was_among_first(&self, writes: usize) {
+        assert!(self.longest_queue <= writes, "{}", self.longest_queue);
+        let first = &self.arrivals[..writes];
+        assert!(first.contains(&last_name()), "{first:?}");
+    }
 }
 
 #[derive(Debug)]
@@ -55,13 +61,12 @@ impl Provider for Server {
     }
 
     async fn read(&self, record: &Record) -> Result<Reading, ProviderError> {
+        self.0.lock().unwrap().reads += 1;
         if self.0.lock().unwrap().answers_no_read {
             std::future::pending::<()>().await;
         }
         sleep(CALL_TIME).await;
-        let mut zone = self.0.lock().unwrap();
-        zone.reads += 1;
-        Ok(zone.reading(record))
+        Ok(self.0.lock().unwrap().reading(record))
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt, ProviderError> {
@@ -226,15 +231,9 @@ async fn a_failover_does_not_queue_behind_a_drain() {
     });
     let after = lead(cluster, SECOND * 2, |_| {}).await;
     assert_eq!(after.complete_switches, SERVICES);
-
-    let allowed = FIRST_FEW + PLANNED_WRITES_AT_ONCE + 1;
-    let Zone {
-        arrivals,
-        longest_queue,
-        ..
-    } = after.zone;
-    assert!(longest_queue <= allowed, "{longest_queue}");
-    assert!(arrivals[..allowed].contains(&last_name()), "{arrivals:?}");
+    after
+        .zone
+        .assert_failover_was_among_first(FIRST_FEW + PLANNED_WRITES_AT_ONCE + 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -246,13 +245,17 @@ async fn a_failover_does_not_queue_behind_the_writes_of_new_files() {
     }
     let after = lead(cluster, SECOND * 2, |_| {}).await;
     assert_eq!(after.complete_switches, SERVICES);
+    after
+        .zone
+        .assert_failover_was_among_first(ERRANDS_AT_ONCE + 1);
+}
 
-    let allowed = ERRANDS_AT_ONCE + 1;
-    let Zone {
-        arrivals,
-        longest_queue,
-        ..
-    } = after.zone;
-    assert!(longest_queue <= allowed, "{longest_queue}");
-    assert!(arrivals[..allowed].contains(&last_name()), "{arrivals:?}");
+#[tokio::test(start_paused = true)]
+async fn new_services_are_read_a_few_at_a_time() {
+    let mut cluster = Cluster::serving(&[]);
+    for app in (0..SERVICES).map(dual_stack) {
+        cluster.apply_service(&app);
+    }
+    let after = lead(cluster, SECOND * 9 / 10, |zone| zone.answers_no_read = true).await;
+    assert_eq!(after.zone.reads, ERRANDS_AT_ONCE);
 }
