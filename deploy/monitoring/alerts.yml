@@ -19,7 +19,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.service }}: regions or servers die in turn as they get traffic"
-          action: "quoratectl verdict get {{ $labels.service }}"
+          action: "quoratectl explain {{ $labels.service }}"
       - alert: QuorateUrgent
         # Any urgent finding without an alert of its own, such as a dead region that a stuck record still answers.
         expr: |
@@ -66,7 +66,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.service }}: traffic would not move if the active region died now"
-          action: "quoratectl verdict get {{ $labels.service }}"
+          action: "quoratectl explain {{ $labels.service }}"
       - alert: QuorateNoWrites
         expr: max by (service) (quorate_service_no_writes and on (instance) quorate_state_age_seconds <= 30) > 0
         for: 5s
@@ -117,7 +117,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.service }}: region {{ $labels.region }} is down"
-          action: "quoratectl verdict get {{ $labels.service }}"
+          action: "quoratectl explain {{ $labels.service }}"
       - alert: QuorateAtRisk
         # A missing node puts all services at risk, and is one alert: QuorateNodeUnwell. Fewer than three nodes can never spare one.
         expr: |
@@ -128,7 +128,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.service }}: traffic would not move if one more node died with the active region"
-          action: "quoratectl verdict get {{ $labels.service }}"
+          action: "quoratectl explain {{ $labels.service }}"
       - alert: QuorateDrift
         expr: max by (service) ((quorate_service_drift > 0 or (quorate_service_stalled > 0 unless on (instance, service) quorate_service_switch_held)) and on (instance) quorate_state_age_seconds <= 30)
         for: 5m
@@ -172,14 +172,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.service }}: probes of {{ $labels.region }} fail or are slow again and again"
-          action: "quoratectl verdict get {{ $labels.service }}"
+          action: "quoratectl explain {{ $labels.service }}"
       - alert: QuorateProbeWarning
         expr: max by (service, region, kind) (quorate_region_warning and on (instance) quorate_state_age_seconds <= 30) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.service }}: probes of {{ $labels.region }} pass with the warning {{ $labels.kind }}"
-          action: "quoratectl verdict get {{ $labels.service }}"
+          action: "quoratectl explain {{ $labels.service }}"
       - alert: QuorateNodeUnwell
         expr: max by (member, site) (quorate_member_refused) > 0 or min by (member, site) (quorate_member_silent_seconds) > 60
         for: 1m

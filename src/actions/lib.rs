@@ -84,6 +84,21 @@ impl Definitions {
 }
 
 impl Definition {
+    /// # Node file: `action.NAME`
+    ///
+    /// An [action](actions.md) has either `program` or `check`. Define it under the same name on every node.
+    ///
+    /// | key | value | default | meaning |
+    /// |---|---|---|---|
+    /// | `program` | path | | your [program](actions.md#programs) |
+    /// | `arguments` | list of strings | none | the same for every call of the program |
+    /// | `environment` | table of strings | none | environment variables, which can override `PATH` and `LANG` |
+    /// | `secrets` | table of secrets | none | `NAME_file` or `NAME_env`. NAME is a variable for a program, or a header for requests |
+    /// | `check` | [request](#actionnamecheck), or a list of them | | read-only [HTTP requests](actions.md#http). Each must pass |
+    /// | `run` | request | required for a step | the request that does the work |
+    /// | `done` | request | none | passes once the work is done |
+    /// | `ca` | path | the system's CAs | PEM with the only CAs to trust |
+    /// | `region` | [named tables](#actionnameregionname) | none | per-region settings for requests |
     fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Self> {
         table.need_one_of(
             &["program", "check"],

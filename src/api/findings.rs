@@ -51,9 +51,12 @@ fn ill_health(member: &MemberStatus) -> Option<Finding> {
     Some(match member.health() {
         MemberHealth::Ok | MemberHealth::Unspecified => {
             let error = member.write_errors.first()?.clone();
-            Finding::about(topic, format!("node {} cannot write", member.id))
-                .because(error)
-                .with_command(Advice::CheckProviders)
+            Finding::about(
+                topic,
+                format!("node {} ({}) cannot write", member.id, member.site),
+            )
+            .because(error)
+            .with_command(Advice::CheckProviders)
         }
         _ => Finding::about(topic, &member.problem).with_command(Advice::MemberList),
     })
@@ -63,8 +66,8 @@ fn expiry(member: &MemberStatus) -> Option<Finding> {
     member.certificate_expires?;
     let pointer = Pointer::after(',', &Advice::MemberList);
     let text = format!(
-        "the certificate of node {} expires soon: renew it with `quoratectl cluster apply`{pointer}",
-        member.id
+        "the certificate of node {} ({}) expires soon: renew it with `quoratectl cluster apply`{pointer}",
+        member.id, member.site
     );
     Some(
         Finding::about(Topic::Certificate(member.id), text)

@@ -67,7 +67,7 @@ enum Command {
     /// Creates the node's empty store, once. A node that lost its store must not create a new one under its old id.
     ///
     /// The store holds the node's votes. A node without it could vote twice in one election, so `run` refuses to start. Give the
-    /// machine a new id and use `quoratectl member replace`.
+    /// machine a new id, as `quoratectl cluster replace` does.
     #[command(after_help = "Examples:\n  quorated init --config /etc/quorate/node.toml")]
     Init(ConfigArgs),
     /// Checks the configuration and lists every mistake. Root checks it as the node's user.

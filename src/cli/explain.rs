@@ -1,4 +1,4 @@
-//! `quoratectl explain`: one sentence that says why a service does or does not switch, then the opinions and the rules.
+//! `quoratectl explain`: why a service does or does not switch, then the opinions and the rules.
 
 use std::time::Duration;
 
@@ -12,7 +12,9 @@ use quorate_client::connect::{Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, ms, printable, table};
 use quorate_proto::v1::{self, ExplainResponse, RuleResult};
-use quorate_rules::{Rule, earliest};
+use quorate_rules::{Rule, earliest, join};
+
+const COLUMNS: usize = 100;
 
 /// What to explain.
 #[derive(Debug, Args)]
@@ -69,7 +71,9 @@ fn describe(answer: &ExplainResponse) -> String {
         format!(
             "{}{}\n",
             without_leader(answer.read),
-            printable(manual.map_or(&answer.conclusion, |manual| &manual.conclusion))
+            in_lines(&printable(
+                manual.map_or(&answer.conclusion, |manual| &manual.conclusion)
+            ))
         ),
         headline(&verdict),
         opinions(&verdict.regions),
@@ -92,7 +96,23 @@ fn describe(answer: &ExplainResponse) -> String {
     } else if let Some(plan) = &answer.step_plan {
         parts.push(steps::describe_plan(plan));
     }
-    format!("{}{}", parts.join("\n"), age(answer.read))
+    let text = format!("{}{}", parts.join("\n"), age(answer.read));
+    [':', ';', ','].iter().fold(text, |text, mark| {
+        let pointer = format!("{mark} see `quoratectl explain {}`", verdict.service);
+        text.replace(&pointer, "")
+    })
+}
+
+/// Begins a new line for a sentence that does not fit. None is broken, so that its command can be pasted.
+fn in_lines(paragraph: &str) -> String {
+    let mut lines: Vec<String> = vec![];
+    for sentence in paragraph.split_inclusive(". ") {
+        match lines.last_mut() {
+            Some(line) if line.len() + sentence.len() <= COLUMNS => *line += sentence,
+            _ => lines.push(sentence.to_owned()),
+        }
+    }
+    join(lines.iter().map(|line| line.trim_end()), "\n")
 }
 
 /// The rules that decide a switch. While the active region is up, the one that asks for its outage would look like a fault.

@@ -45,38 +45,32 @@ use quorate_client::output::{Output, Screen};
 pub use verdict::exit_code_of;
 
 use quorate_client::{connect, files};
+use quorate_rules::join;
 use quorate_stored::upgrade::names::commands::{self, Translation};
 
-/// clap lists commands in one block. This list is grouped by task and also names the commands one level down.
+/// clap lists all commands in one block. This opens with the dozen that a first user needs.
 const HELP: &str = "\
 Asks and changes a Quorate cluster
 Usage: quoratectl [OPTIONS] COMMAND
-Everyday:
-  status       What is wrong, why, and what to type next
-  verdict      Which regions are up, and which one is active (list, get, watch)
-  explain      Why a service does or does not switch
-  switch       Moves traffic now (list, show, start, home, abort, approve, retry, skip, drill)
-  rollout      Moves traffic to another region in steps (start, plan, status, pause, resume, abort)
-  region       Moves all services out of a region (list, drain, undrain)
-  server       Takes one address out of all records (list, drain, undrain)
-  freeze       Stops automatic switches
-  unfreeze     Lets automatic switches resume
-  lease        Runs a command only in the region that holds the lease (run)
-  watchdog     Lets a database write in one region only (run, list, pause, resume, forget, disarm)
 Set up:
-  cluster      Nodes over ssh (create, apply, export, upgrade, version, replace, restore, destroy)
-  service      Service files (init, check, apply, list, show, remove, health-checks, schema)
-  provider     DNS providers and what their credentials may do (list, check, test, policy)
-  dynamodb     Replicas of DynamoDB tables (replicas, replicate, lag)
-  member       The nodes of the cluster (init, list, add, promote, remove, replace, lead)
-  notify       The channels that tell people what happens (test)
-  pki          Certificates (init, issue, renew, revoke, reinstate, revocations)
-  backup       Saves the cluster's whole state to a file
-  restore      Makes a node the whole cluster, after the others were lost
-More:
-  history      Outages and past changes (incidents, audit, evidence, verify, export, replay)
-  completions  Prints a completion script for a shell
-  help         `help COMMAND` for its options, `help options` for connection, output and exit codes
+  cluster create  Installs the nodes over ssh
+  service init    Writes the file of a service
+  service apply   Protects that service, or changes it
+  switch drill    Checks that a failover would work, and changes nothing
+In an outage:
+  status          What is wrong, and what to type next
+  explain         What each site sees, and why a service does or does not switch
+  switch start    Moves the traffic of a service now
+  switch show     How far a switch is, and why it happened
+  switch home     Brings all services back to their first regions
+Planned work:
+  freeze          Stops automatic switches, as for a deploy, until `unfreeze`
+  region drain    Moves all services out of a region, until `region undrain`
+  cluster apply   Changes, upgrades and renews the nodes, from cluster.toml
+All commands:
+  backup, cluster, completions, dynamodb, explain, freeze, history, lease, member, notify, pki,
+  provider, region, restore, rollout, server, service, status, switch, unfreeze, verdict, watchdog
+`help COMMAND` has the options, and `help options` the connection, the output and the exit codes.
 Examples:
   quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait
 ";
@@ -113,10 +107,10 @@ enum Command {
     /// What is wrong, why, and what to type next: nodes and services on one screen
     #[command(after_help = "Examples:\n  quoratectl status\n  quoratectl status -o json")]
     Status,
-    /// Which regions are up, and which one is active
+    /// For scripts: which regions are up, and which one is active
     #[command(subcommand)]
     Verdict(verdict::Command),
-    /// Why a service does or does not switch: every rule with its result
+    /// What each site sees, and why a service does or does not switch
     Explain(explain::Arguments),
     /// Switches to another region: past, open and new ones
     #[command(subcommand)]
@@ -155,7 +149,7 @@ enum Command {
     /// Replicas of `DynamoDB` tables, and how far they lag behind
     #[command(subcommand)]
     Dynamodb(dynamodb::Command),
-    /// The nodes of the cluster
+    /// Lists the nodes. The other commands are for a set-up by hand: over ssh, use `cluster`
     #[command(subcommand)]
     Member(member::Command),
     /// The channels that tell people what happens
@@ -166,7 +160,7 @@ enum Command {
     Pki(pki::Command),
     /// Saves the cluster's whole state to a file: services, switches, members and the audit log, but no secrets
     Backup(backup::BackupArguments),
-    /// Makes this machine's node the whole cluster, after the others were lost. Shows first what would happen
+    /// Makes this machine's node the whole cluster, after the others were lost. Over ssh, use `cluster restore`
     Restore(backup::RestoreArguments),
     /// What happened, and what another policy would have done
     #[command(subcommand)]
@@ -187,29 +181,19 @@ enum Command {
         directory: PathBuf,
     },
     /// How every command reaches the cluster and answers
-    #[command(hide = true, override_usage = "quoratectl [OPTIONS] COMMAND", after_help = concat!(
-        "A context file has the keys nodes, ca, cert, key, timeout and consistency.\n",
-        "Options override the environment, the environment overrides the file.\n\n",
-        "Examples:\n",
-        "  quoratectl --node 192.0.2.1:7700 --ca ca.crt --cert ada.crt --key ada.key verdict list -o json\n\n",
-        "Exit codes:\n",
-        "  0   done\n",
-        "  1   unexpected failure\n",
-        "  2   wrong usage: options, context file, unreadable files\n",
-        "  3   refused, nothing was changed; after a drill or a provider check: something would stop a switch\n",
-        "  4   not found\n",
-        "  5   no node, leader or quorum is reachable: nothing was changed\n",
-        "  6   the outcome is unknown: read the state before you try again\n",
-        "  7   no permission, or a certificate was not accepted\n",
-        "  8   invalid input, or evidence that does not verify\n",
-        "  10  `verdict get --exit-code`: users get a dead region or server, an overload, or no writes\n",
-        "  11  `verdict get --exit-code`: undecided, no active region yet, or DNS might point elsewhere\n",
-        "  12  `rollout start --wait`: traffic returned to the old region\n",
-        "  13  `service apply --dry-run --exit-code`: something would change\n",
-        "  14  a drain is in force, but some traffic has not left; `switch home`: a service is not at home\n",
-        "  15  `switch … --wait`: an approval, a rule or a failed step holds the switch",
-    ))]
+    #[command(hide = true, override_usage = "quoratectl [OPTIONS] COMMAND", after_help = help_of_options())]
     Options(Global),
+}
+
+fn help_of_options() -> String {
+    let codes = Exit::all().map(|(code, meaning)| format!("  {code:<3} {meaning}"));
+    format!(
+        "A context file has the keys nodes, ca, cert, key, timeout and consistency.\n\
+         Options override the environment, the environment overrides the file.\n\n\
+         Examples:\n  quoratectl --node 192.0.2.1:7700 --ca ca.crt --cert ada.crt --key ada.key verdict list -o json\n\n\
+         Exit codes:\n{}",
+        join(codes, "\n")
+    )
 }
 
 /// Runs one command line, program name first. Answers go to `out`, progress and errors to `err`.
@@ -346,8 +330,6 @@ impl Cli {
 
 #[cfg(test)]
 mod tests {
-    use clap::ValueEnum as _;
-
     use super::*;
 
     /// Splits as a shell does, as far as the examples need it: blanks and single quotes; a redirection ends it.
@@ -427,54 +409,25 @@ mod tests {
     }
 
     #[test]
-    fn the_top_help_lists_every_command() {
+    fn the_top_help_opens_with_a_dozen_commands_and_names_all() {
         let cli = Cli::command();
-        let listed = |name: &str| {
-            HELP.lines()
-                .find(|line| line.starts_with(&format!("  {name} ")))
-        };
-        for command in cli
-            .get_subcommands()
-            .filter(|command| !command.is_hide_set())
-        {
-            let line = listed(command.get_name())
-                .unwrap_or_else(|| panic!("`{}` is not listed", command.get_name()));
-            let names: Vec<_> = command
-                .get_subcommands()
-                .map(clap::Command::get_name)
-                .collect();
-            let expected = if names.is_empty() {
-                String::new()
-            } else {
-                format!("({})", names.join(", "))
-            };
-            assert!(
-                line.ends_with(&expected),
-                "`{line}` does not list {expected}"
-            );
-        }
+        let (first, all) = HELP.split_once("All commands:").unwrap();
+        let first = first.lines().filter_map(|it| it.strip_prefix("  "));
+        let found = first.map(|line| {
+            let mut words = line.split("  ").next().unwrap().split(' ');
+            words.try_fold(&cli, clap::Command::find_subcommand)
+        });
+        assert_eq!(found.flatten().count(), 12);
+
+        let shown = cli.get_subcommands().filter(|it| !it.is_hide_set());
+        let mut names: Vec<_> = shown.map(clap::Command::get_name).collect();
+        names.sort_unstable();
+        let listed = all.split('`').next().unwrap().split(',').map(str::trim);
+        assert_eq!(listed.collect::<Vec<_>>(), names);
     }
 
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn every_exit_code_is_documented() {
-        let mut cli = Cli::command();
-        let help = cli
-            .find_subcommand_mut("options")
-            .unwrap()
-            .render_help()
-            .to_string();
-        for exit in Exit::value_variants() {
-            let code = format!("  {:<3} ", *exit as u8);
-            assert!(
-                help.lines().any(|line| line.starts_with(&code)),
-                "exit code {} is not documented",
-                *exit as u8
-            );
-        }
     }
 }

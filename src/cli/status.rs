@@ -204,7 +204,7 @@ fn describe_group(group: &[Entry<'_>], has_quorum: bool) -> Vec<String> {
             }
         });
     let mut lines = vec![String::new(), format!("{names}: {condition}{place}{harm}")];
-    lines.extend(abridge(texts, &format!("verdict get {service}")));
+    lines.extend(abridge(texts, &format!("explain {service}")));
     lines
 }
 
@@ -251,7 +251,7 @@ mod tests {
         assert!(rows(&lines) <= ROWS, "{text}");
         for part in [
             "  news",
-            "and 7 more: see `quoratectl verdict get app-0`",
+            "and 7 more: see `quoratectl explain app-0`",
             "and 999 services",
             "Next: ",
         ] {

@@ -84,6 +84,19 @@ pub fn parse(text: &str) -> Result<Option<Context>, Problems> {
     document.finish(Some(Some(context)))
 }
 
+/// # Context file: The `top` table
+///
+/// Options override the environment, which overrides the file. If they give all required values, you need no file.
+/// Paths are relative to the file. Unknown keys are errors.
+///
+/// | key | value | default | meaning | option | environment |
+/// |---|---|---|---|---|---|
+/// | `nodes` | list of `HOST:PORT` | required | tried in turn until one answers | `--node`, once for each | `QUORATE_NODES`, with commas |
+/// | `ca` | path | required | the cluster's CA certificate (PEM) | `--ca` | `QUORATE_CA` |
+/// | `cert` | path | required | your certificate (PEM), which has your [name and role](security.md#give-a-colleague-access) | `--cert` | `QUORATE_CERT` |
+/// | `key` | path | required | its private key (PEM) | `--key` | `QUORATE_KEY` |
+/// | `timeout` | duration | `"10s"` | the wait for one node's answer, plus up to 3 s to connect. Above 10 s, a change also waits that long for a leader | `--timeout` | |
+/// | `consistency` | `"linearizable"` or `"stale"` | `"linearizable"` | `"linearizable"` reads the newest state, and needs a leader and a quorum. `"stale"` reads what one node knows | `--consistency` | |
 fn keys(file: &Table<'_, '_>) -> Context {
     let consistency = |text: &str| {
         Consistency::from_str(text, true)

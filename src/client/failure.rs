@@ -18,34 +18,34 @@ use quorate_rules::{Rule, printable_json, printable_lines};
 /// A change that a leader has logged without a quorum is made as soon as one answers, which may be much later.
 pub(super) const UNKNOWN_OUTCOME_HINT: &str = "it may still take effect, even when missing nodes return: once a quorum answers, read the state before you try again";
 
-/// The exit codes, as `quoratectl help options` lists them.
+/// The exit codes. `quoratectl help options` and the manual show these comments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Exit {
     /// Done.
     Done = 0,
-    /// Unexpected.
+    /// An unexpected failure.
     Unexpected = 1,
-    /// Options, context file, unreadable files.
+    /// Wrong usage: options, context file, unreadable files.
     Usage = 2,
-    /// `FAILED_PRECONDITION`, `ABORTED`.
+    /// Refused, nothing was changed; after a drill or a check: something would stop a switch.
     Refused = 3,
-    /// `NOT_FOUND`.
+    /// Not found.
     NotFound = 4,
-    /// `UNAVAILABLE`, or no node answered.
+    /// No node, leader or quorum is reachable: nothing was changed.
     Unreachable = 5,
-    /// `DEADLINE_EXCEEDED`, or the connection broke after the request was sent.
+    /// The outcome is unknown: read the state before you try again.
     OutcomeUnknown = 6,
-    /// `PERMISSION_DENIED`, `UNAUTHENTICATED`, or a certificate was not accepted.
+    /// No permission, or a certificate was not accepted.
     Forbidden = 7,
-    /// `INVALID_ARGUMENT`.
+    /// Invalid input, or evidence that does not verify.
     Invalid = 8,
-    /// `verdict get --exit-code`: users suffer.
+    /// `verdict get --exit-code`: users get a dead region or server, an overload, or no writes.
     Down = 10,
-    /// `verdict get --exit-code`: users may get a region that is up, or not.
+    /// `verdict get --exit-code`: undecided, no active region yet, or DNS might point elsewhere.
     Undecided = 11,
     /// `rollout start --wait`: traffic returned to the old region.
     TakenBack = 12,
-    /// `service apply --dry-run --exit-code`: the files differ from what the cluster has.
+    /// `service apply --dry-run --exit-code`: something would change.
     Differs = 13,
     /// A drain is in force, but some traffic has not left; `switch home`: a service is not at home.
     TrafficStays = 14,
@@ -54,6 +54,14 @@ pub enum Exit {
 }
 
 impl Exit {
+    /// Each code with its meaning.
+    pub fn all() -> impl Iterator<Item = (u8, String)> {
+        Self::value_variants().iter().filter_map(|exit| {
+            let meaning = exit.to_possible_value()?.get_help()?.to_string();
+            Some((*exit as u8, meaning))
+        })
+    }
+
     fn from_code(code: Code) -> Self {
         match code {
             Code::Ok => Self::Done,
@@ -263,10 +271,10 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
         (_, "RULE") => {
             "`quoratectl explain SERVICE` shows every rule; `switch start --override RULE` overrides one by name"
         }
-        (_, "EPOCH_CHANGED") => "read `quoratectl verdict get SERVICE`, then decide again",
+        (_, "EPOCH_CHANGED") => "read `quoratectl explain SERVICE`, then decide again",
         (_, "SWITCH_OPEN" | "UNDER_WAY") => "follow it with `quoratectl switch list SERVICE`",
         (_, "NO_SERVICE") => "`quoratectl service list` names the services",
-        (_, "NO_REGION") => "`quoratectl verdict get SERVICE` names its regions",
+        (_, "NO_REGION") => "`quoratectl explain SERVICE` names its regions",
         (_, "NO_SERVER") => "`quoratectl server list` names the addresses",
         (_, "NO_SWITCH") => "`quoratectl switch list SERVICE` shows the switches that are kept",
         (_, "UNCONFIRMED") => {

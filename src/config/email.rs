@@ -11,6 +11,17 @@ const AUTHORITIES_LIMIT: u64 = 1 << 20;
 /// Each recipient takes a round trip, and all must fit into the time for one mail.
 const RECIPIENTS_LIMIT: usize = 20;
 
+/// # Node file: `notify.NAME` of type `email`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `server` | `HOST[:PORT]` | required | the [SMTP server](notices.md#e-mail). The default port is 587, or 465 with `tls = "implicit"` |
+/// | `tls` | `"starttls"` or `"implicit"` | `"implicit"` on port 465, otherwise `"starttls"` | TLS cannot be turned off |
+/// | `ca` | path | the system's CAs | PEM with the only CAs to trust |
+/// | `user` | text | none | the SMTP login |
+/// | `password_file`, `password_env` | secret | required with `user` | its password |
+/// | `from` | `"ADDRESS"` or `"NAME <ADDRESS>"` | required | the sender. Its domain is the EHLO name |
+/// | `to` | list of addresses, written like `from` | required | 1 to 20 recipients |
 pub(super) fn mailer(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Mailer> {
     let encryption = table.get("tls").and_then(|value| value.parse());
     let server = table.need("server").and_then(|value| {

@@ -178,6 +178,22 @@ pub fn read_text(path: &Path) -> Result<String, ConfigError> {
 }
 
 /// Reads a configuration with its credentials. Also returns warnings.
+///
+/// # Node file: The `top` table
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `node` | [table](#node) | required | identity and ports |
+/// | `tls` | [table](#tls) | required | its certificate |
+/// | `timing` | [table](#timing) | | elections and reports |
+/// | `control` | [tables](#control) | none, with a warning | checks of the node's own network |
+/// | `probes` | [table](#probes) | | what probes may reach, and their credentials |
+/// | `provider` | [named tables](#providername) | none | DNS providers |
+/// | `notify` | [named tables](#notifyname) | none | channels for notices |
+/// | `action` | [named tables](#actionname) | none | programs and requests for steps, gates and guards |
+/// | `dynamodb` | [table](#dynamodb) | | access to DynamoDB |
+/// | `history` | [table](#history) | | the recording for `history replay` |
+/// | `log` | [table](#log) | | the node's log |
 pub fn parse(
     text: &str,
     environment: Environment<'_>,
@@ -249,6 +265,13 @@ pub fn parse(
 }
 
 /// Validates the controls. The whole file must have been read, so that unreadable keys are known.
+///
+/// # Node file: `control`
+///
+/// A control is a probe that tests the node's own network. It takes the keys of [`region.probe`](service-file.md#regionprobe).
+/// While most controls fail, the site is [blind](switching.md#whose-failures-count).
+///
+/// Configure at least two well-known endpoints that share no network with your regions. Use a host name in one, to [test the resolver](probes.md#a-nodes-own-trouble).
 fn controls(
     document: &Document<'_>,
     drafts: &[ProbeDraft],
@@ -301,6 +324,22 @@ fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
     }
 }
 
+/// # Node file: `node`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `cluster` | name | required | the same on all nodes. Every fence contains it |
+/// | `id` | 1 or more | required | unique in the cluster. Never reuse an id |
+/// | `site` | name | required | where the node runs. Each site has one vote |
+/// | `data` | path | required | the data directory |
+/// | `listen` | `ADDRESS:PORT` | required | gRPC, for nodes and `quoratectl` |
+/// | `advertise` | `HOST:PORT` | `listen`; required if that is `0.0.0.0` or `[::]` | how others reach this node |
+/// | `http` | `ADDRESS:PORT` or `"off"` | `"127.0.0.1:7701"` | the [HTTP port](http.md) |
+/// | `http_certificate`, `http_key` | path | none | PEM files. With both, the HTTP port speaks only HTTPS |
+/// | `http_token_file`, `http_token_env` | secret | none | bearer tokens, one per line. Each has 16 or more ASCII characters, and no space |
+/// | `http_password_file`, `http_password_env` | secret | none | the password of the status page, of 12 or more characters |
+/// | `probe_metrics` | `true` or `false` | `true` | whether `/metrics` has [the durations of the probes](monitoring.md#prometheus) |
+/// | `public_http` | `ADDRESS:PORT` or `"off"` | `"off"` | the [public port](http.md#the-public-port) |
 fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
     let cluster = table.need("cluster").and_then(|value| value.parse());
     let id = table.need("id").and_then(|value| node_id(&value));
@@ -396,6 +435,14 @@ fn socket(value: &Value<'_, '_>) -> Option<SocketAddr> {
     address
 }
 
+/// # Node file: `tls`
+///
+/// `quoratectl pki` makes these PEM files. See [Certificates](care.md#certificates) for renewal.
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `ca` | path | required | the cluster's CA |
+/// | `certificate`, `key` | path | required | this node's certificate and its key |
 fn tls(table: &Table<'_, '_>) -> Option<TlsSection> {
     let file = |key| table.need(key).and_then(|value| absolute(&value));
     let (ca, certificate, key) = (file("ca"), file("certificate"), file("key"));
@@ -406,6 +453,14 @@ fn tls(table: &Table<'_, '_>) -> Option<TlsSection> {
     })
 }
 
+/// # Node file: `timing`
+///
+/// Give all nodes the same values.
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `round_trip` | 10 ms to 5 s | `"100ms"` | the time between two heartbeats, and the least round trip that is assumed. It sets the [election timeout](speed.md#the-leader-is-lost) |
+/// | `report` | 100 ms to 10 s | `"1s"` | how often the node reports to the leader. It reports changes at once |
 fn timing(table: &Table<'_, '_>) -> Timing {
     const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(5);
     let default = Timing::default();
@@ -429,6 +484,16 @@ fn timing(table: &Table<'_, '_>) -> Timing {
     }
 }
 
+/// # Node file: `log`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `level` | `"error"`, `"warn"`, `"info"`, `"debug"` or `"trace"` | `"info"` | the minimum severity |
+/// | `format` | `"text"` or `"json"` | `"text"` | the format of each line |
+///
+/// The variable `RUST_LOG` replaces `level`, also for single modules: `RUST_LOG=warn,quorate::raft=debug`. Each line of the log names its module.
+///
+/// A slow reader of stderr delays no failover. Up to 8 MiB of lines wait for it. The node drops further lines, and logs how many it dropped.
 fn log(table: &Table<'_, '_>) -> LogSection {
     let level = |value: &Value<'_, '_>| {
         value.read(|text| match text.to_ascii_lowercase().as_str() {
@@ -462,6 +527,16 @@ fn log(table: &Table<'_, '_>) -> LogSection {
 }
 
 /// `None` when the history is off.
+///
+/// # Node file: `history`
+///
+/// The node records the cluster's changes in `history/` under its data directory, for [replay](history.md#what-would-another-policy-have-done).
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `enabled` | boolean | `true` | whether it records |
+/// | `keep` | 1 h to 400 days | `"7d"` | how long it keeps the recording |
+/// | `size_mib` | 8 to 65,536 | 256 | the maximum size on disk |
 fn history(table: &Table<'_, '_>) -> Option<Retention> {
     let default = Retention::default();
     let enabled = table.boolean("enabled").unwrap_or(true);

@@ -20,6 +20,55 @@ pub(super) fn all(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Ch
     table.entries().into_iter().filter_map(channel).collect()
 }
 
+/// # Node file: `notify.NAME`
+///
+/// Each table is a channel for [notices](notices.md). Use the same NAME on every node.
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `type` | `"slack"`, `"pagerduty"`, `"ntfy"`, `"email"`, `"webhook"`, `"exec"` or `"heartbeat"` | required | see each type's keys below |
+/// | `topics` | list of [topics](findings.md) | all | the only topics that the channel gets |
+///
+/// # Node file: `notify.NAME` of type `slack`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `url_file`, `url_env` | secret | required | a Slack, Mattermost or Rocket.Chat webhook (an API URL). For Discord, append `/slack` |
+///
+/// # Node file: `notify.NAME` of type `pagerduty`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `routing_key_file`, `routing_key_env` | secret | required | the integration key for the Events API v2 |
+/// | `base_url` | API URL | `"https://events.pagerduty.com"` | the API |
+///
+/// # Node file: `notify.NAME` of type `ntfy`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `url_file`, `url_env` | secret | required | the API URL of a topic at ntfy |
+/// | `token_file`, `token_env` | secret | none | an access token, if the topic needs one |
+///
+/// # Node file: `notify.NAME` of type `webhook`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `url` | API URL | required | your endpoint, which gets [each notice as JSON](notices.md#your-own-endpoint) |
+/// | `secret_file`, `secret_env` | secret | required | signs each call; 16 or more bytes |
+///
+/// # Node file: `notify.NAME` of type `exec`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `program` | path | required | a [program](security.md#programs-that-a-node-runs) that gets the text on standard input, and exits with 0 |
+/// | `arguments` | list of strings | none | the same for every call |
+/// | `for_chat` | boolean | `false` | `true` gives the program [short posts without markup](notices.md#telegram-teams-and-others) |
+///
+/// # Node file: `notify.NAME` of type `heartbeat`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `url_file`, `url_env` | secret | required | the API URL of a dead man's switch. It gets a GET every minute, and no notices |
 fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ChannelConfig> {
     let kind = table.need("type");
     let url = || secret_url(table, environment);

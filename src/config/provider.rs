@@ -30,6 +30,18 @@ pub(super) fn all(
     providers
 }
 
+/// # Node file: `provider.NAME`
+///
+/// Records refer to a provider by NAME. Every node needs it under the same name, because any node can become the leader.
+/// [Providers](providers.md) shows how to create the credentials.
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `type` | `"rfc2136"`, `"route53"`, `"ovh"`, `"cloudflare"`, `"cloudflare-pools"`, `"global-accelerator"`, `"google"`, `"azure"`, `"hetzner"`, `"powerdns"`, `"webhook"` or `"exec"` | required | see each type's keys below |
+/// | `nameservers` | list of `HOST[:PORT]` | the zone's NS records | the servers that must confirm a write. Set this for a private zone |
+/// | `account` | text | none | any label. Providers with the same API and label share one [rate limit](providers.md#rate-limits). Refused for `rfc2136` |
+/// | `call_limit` | [table](#providernamecall_limit) | the [limit of the type](providers.md#rate-limits) | overrides the rate limit. If providers of one account differ, the lowest rate applies. Refused for `rfc2136` |
+/// | `check_every` | 1 min to 24 h | `"6h"` | how often the node [checks its permissions](switching.md#protected-at-risk-not-protected) for each record |
 fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderConfig> {
     let kind = table.need("type");
     let text = kind.as_ref().and_then(Value::word);
@@ -76,6 +88,13 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderCo
 }
 
 /// `{ calls = 600, per = "5m" }`
+///
+/// # Node file: `provider.NAME.call_limit`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `calls` | 1 to 1,000,000 | required | the maximum number of calls in the window |
+/// | `per` | 1 s to 1 h | required | the length of the sliding window |
 fn call_limit(table: &Table<'_, '_>) -> Option<Limit> {
     let calls = table.need("calls").and_then(|value| {
         let calls = u32::try_from(value.integer()?).ok();

@@ -46,6 +46,22 @@ pub(super) struct Machine {
 
 impl ClusterFile {
     /// Also reads the files that it names on this machine.
+    ///
+    /// # Cluster file: Keys
+    ///
+    /// Write `name`, `version`, `programs`, `jobs` and `watchdogs` above the first table.
+    ///
+    /// | key | default | meaning |
+    /// |---|---|---|
+    /// | `name` | required | the cluster's name. It must be the cluster of your [context file](#the-context-file) |
+    /// | `version` or `programs` | nodes keep their programs | the [programs](#programs) of the nodes |
+    /// | `jobs`, `watchdogs` | none | lists of [servers with leases](#servers-with-leases), as ssh takes them |
+    /// | `[machine.SITE]` | 3 to 9 are required | one node, at the site SITE |
+    /// | `machine.SITE.ssh` | required | the machine, as ssh takes it: `root@HOST`, a name from `~/.ssh/config`, or `ssh://USER@HOST:PORT` |
+    /// | `machine.SITE.address` | ssh's host, port 7700 | `HOST[:PORT]` where the others reach the node. To change it, [replace the node](care.md#replace-a-node) |
+    ///
+    /// All other tables are those of the [node file](node-file.md), and apply to every machine. The status page's address and password go
+    /// into `[node]`. Leave out `[tls]`, and the keys `cluster`, `id`, `site`, `data`, `listen` and `advertise`: each machine keeps its own.
     pub fn load(path: &Path) -> Result<Self, Failure> {
         let text = read_text(path).map_err(|failure| {
             if path.exists() {
@@ -130,6 +146,19 @@ fn closeness(settings: &Settings, path: &problem::Path) -> usize {
 }
 
 /// The keys that both the top table and a machine may have.
+///
+/// # Cluster file: Programs
+///
+/// | you write | each machine gets |
+/// |---|---|
+/// | `version = "0.4.0"` | that [release](install.md) for its processor. Your computer downloads it with `curl` and verifies its checksum. `QUORATE_REPOSITORY` names a mirror |
+/// | `programs = "DIR"`, with a release's files | the `.tar.gz` or `.deb` for its processor, verified if DIR has `SHA256SUMS` |
+/// | `programs = "FILE"` | this `.tar.gz` or `.deb` |
+/// | `programs = "DIR"`, with `quorated` and `quoratectl` | these two programs |
+/// | neither | nothing if it is a member. A new machine gets your computer's two programs. From macOS, or for another processor, it gets a download of the same version |
+///
+/// A machine with the Debian package needs a `.deb`. The command waits up to 10 minutes for dpkg's lock.
+/// The nodes also get the ready-made actions, in `/usr/lib/quorate`. For a directory of programs, the actions must be in `../lib/quorate`.
 fn common_keys(table: &Table<'_, '_>, directory: &Path) -> Option<Source> {
     for section in SECTIONS {
         table.get(section);
@@ -154,6 +183,12 @@ fn common_keys(table: &Table<'_, '_>, directory: &Path) -> Option<Source> {
 }
 
 /// Each machine with its site as it is written.
+///
+/// # Cluster file: Settings for one machine
+///
+/// A key under `[machine.SITE]` overrides the same key for that machine. For example, `[machine.rome.provider.main]` with
+/// `token_file = "rome.txt"` gives rome its own token, and keeps the provider's other keys. A list, such as `control`, is replaced whole.
+/// A machine can also have its own `version` or `programs`.
 fn machines(
     table: &Table<'_, '_>,
     programs: Option<&Source>,

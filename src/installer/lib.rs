@@ -62,7 +62,7 @@ pub enum Command {
     Apply(apply::Arguments),
     /// Prints the cluster.toml of a cluster that exists
     Export(export::Arguments),
-    /// Gives each node this machine's programs, one after the other
+    /// Gives each node this machine's programs. With a cluster file, use `apply`
     Upgrade(upgrade::Arguments),
     /// Whether an upgrade can still go back; takes the new rules, or holds them off
     Version(version::Arguments),

@@ -63,7 +63,7 @@ pub(super) async fn run(
     let members = Members(connection.context()?);
     let mut inventory = Inventory::of(&members.0)?.ok_or_else(|| {
         usage("this machine did not create the cluster, so it has neither its CA nor its list of machines")
-            .hint("run this where `cluster create` ran, or follow \"Replace a node by hand\" in recovery.md")
+            .hint("run this where `cluster create` ran, or follow \"Replace a node by hand\" in manual-setup.md")
     })?;
     let _lock = inventory.lock()?;
     let cluster = members.list().await?;
@@ -161,7 +161,7 @@ pub(super) async fn run(
     })?;
 
     if model_host.found.machine == host.found.machine && !programs.are_on(model_host) {
-        screen.warn(format!("{} runs other programs than the new node gets: `quoratectl cluster upgrade` makes all equal", model.site));
+        screen.warn(format!("{} runs other programs than the new node gets: set `version` in cluster.toml, and `quoratectl cluster apply` makes all equal", model.site));
     }
     let aside = in_the_way
         .map(|id| format!("Node {id} on that machine is stopped, and its store is moved aside.\n"));

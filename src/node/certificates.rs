@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use metrics::{describe_gauge, gauge};
+use metrics::gauge;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
@@ -119,10 +119,6 @@ pub(super) async fn renew(
     current: watch::Sender<PeerTls>,
     reload: Arc<Notify>,
 ) {
-    describe_gauge!(
-        "quorate_certificate_expires_timestamp_seconds",
-        "When this node's certificate expires (Unix time)"
-    );
     let (mut problem, mut warned) = (None, None);
     loop {
         show_expiry(&current.borrow(), &mut warned);

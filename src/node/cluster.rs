@@ -481,18 +481,18 @@ fn median_applied(members: &[MemberStatus]) -> u64 {
 
 /// The health of a member, and what a person must know if it is not ok. `newest` is the last entry that half of the voters have applied.
 fn health(member: &MemberStatus, newest: u64) -> (v1::MemberHealth, String) {
-    let (id, silent) = (member.id, member.silent);
+    let (id, site, silent) = (member.id, &member.member.site, member.silent);
     let missing = newest.saturating_sub(member.applied.unwrap_or_default());
     if let Some(why) = &member.refused {
         (v1::MemberHealth::Refused, why.clone())
     } else if silent > SILENT {
         let silent = human_duration(silent);
         let why = format!(
-            "node {id} has not answered for {silent}: start it, or repair the network between the nodes"
+            "node {id} ({site}) has not answered for {silent}: start it, or repair the network between the nodes"
         );
         (v1::MemberHealth::Silent, why)
     } else if let Some(stall) = member.stall {
-        let (site, stall) = (&member.member.site, human_duration(stall));
+        let stall = human_duration(stall);
         let why = format!(
             "node {id} ({site}) cannot store, because its disk needs more than {stall} for a sync: repair the disk, or replace the node"
         );
@@ -501,7 +501,7 @@ fn health(member: &MemberStatus, newest: u64) -> (v1::MemberHealth, String) {
         (v1::MemberHealth::Behind, advice.clone())
     } else if missing > BEHIND {
         let why = format!(
-            "node {id} lacks {missing} log entries: it should catch up soon, else look at its log"
+            "node {id} ({site}) lacks {missing} log entries: it should catch up soon, else look at its log"
         );
         (v1::MemberHealth::Behind, why)
     } else {

@@ -4,7 +4,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use metrics::{describe_gauge, gauge};
+use metrics::gauge;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -26,10 +26,6 @@ const NEEDED_MIB: u64 = 16;
     reason = "disks stay far below 2^53 bytes"
 )]
 pub(super) async fn watch(dir: PathBuf) -> RunError {
-    describe_gauge!(
-        "quorate_disk_free_bytes",
-        "The free space on the disk of this node's data."
-    );
     let mut warned: Option<Instant> = None;
     loop {
         if let Ok(free) = runtime::free_bytes(&dir) {

@@ -104,6 +104,11 @@ impl Node {
             (true, false) => "has a leader again",
             (true, true) => "is no member of the cluster any more",
         };
+        let users = if is_over {
+            ""
+        } else {
+            "users may not be moved in an outage; "
+        };
         Message {
             key: format!("{subject}-{id}-{}", !is_over),
             subject,
@@ -111,7 +116,7 @@ impl Node {
             // Without a leader no service is protected, so this uses the same topic.
             topic: "not-protected",
             finding: Some(FindingKind::NO_LEADER.word().to_owned()),
-            text: format!("node {id} ({site}) {what}"),
+            text: format!("{users}node {id} ({site}) {what}"),
             at_ms: millis(WallClock::default().now()),
             ..Message::default()
         }

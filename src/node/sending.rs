@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use metrics::{Counter, counter, describe_counter};
+use metrics::{Counter, counter};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
@@ -60,10 +60,6 @@ impl Route {
 impl Node {
     /// Keeps one task running for each channel of any node, until dropped.
     pub(super) async fn serve_channels(self: Arc<Self>) {
-        describe_counter!(
-            "quorate_notifications_total",
-            "Messages to people, by channel and result"
-        );
         // Prometheus sees no increase in a series that begins at 1.
         for channel in self.own_channels() {
             for result in ["delivered", "failed", "refused"] {

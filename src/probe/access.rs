@@ -219,6 +219,14 @@ fn place(text: &str) -> Result<Url, String> {
     Ok(url)
 }
 
+/// # Node file: `probes.secret.NAME`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `header` | text | `"Authorization"` | the header's name |
+/// | `value_file`, `value_env` | secret | required | its whole value, such as `Bearer 0123…` |
+/// | `for` | list of URLs | required | the node sends the header [only to these URLs](probes.md#protected-endpoints) |
+/// | `ca` | name, or `"system"` | the built-in list | the CA that must verify the host names in `for` |
 fn secret_header(
     table: &Table<'_, '_>,
     environment: Environment<'_>,
@@ -249,6 +257,13 @@ fn sensitive(text: &str) -> Option<HeaderValue> {
     Some(value)
 }
 
+/// # Node file: `probes.ca.NAME`
+///
+/// The name `system` is reserved for the system's trust store.
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `file` | path | required | PEM with CAs, or with a server's self-signed certificate |
 fn authority(table: &Table<'_, '_>) -> Option<Authority> {
     let file = table.need("file")?;
     let certificates = from_file(&file, |path| {
@@ -262,6 +277,13 @@ fn authority(table: &Table<'_, '_>) -> Option<Authority> {
     Some(Authority { certificates })
 }
 
+/// # Node file: `probes.client_certificate.NAME`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `certificate` | path | required | PEM, with its chain |
+/// | `key` | path | required | PEM without a password, in a file that only its owner and group may access |
+/// | `for`, `ca` | | | as for a [secret](#probessecretname) |
 fn certified_key(table: &Table<'_, '_>) -> Option<(Arc<CertifiedKey>, SystemTime)> {
     let (certificate, key) = (table.need("certificate"), table.need("key"));
     let chain = certificate.and_then(|value| from_file(&value, certificates));
@@ -290,6 +312,14 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     pem::certificates(&text).map_err(|why| format!("{}: {why}", path.display()))
 }
 
+/// # Node file: `probes.proxy.NAME`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `url` | `http://HOST:PORT` | required | the [proxy](probes.md#proxies) |
+/// | `user` | text | none | for Basic authentication |
+/// | `password_file`, `password_env` | secret | required with `user` | its password |
+/// | `resolves` | list of domains | none | domains that the proxy resolves. The node resolves all others |
 fn proxy(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Proxy> {
     let target = table.need("url").and_then(|value| {
         value.conceal();

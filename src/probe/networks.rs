@@ -136,6 +136,17 @@ fn without_ipv6_form(address: IpAddr) -> IpAddr {
 }
 
 /// Reads `[probes]`.
+///
+/// # Node file: `probes`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `allow` | list of networks, addresses and `"public"` | `["public"]` | what probes and controls [may reach](security.md#what-probes-may-reach). Keep `"public"` in the list to allow the internet |
+/// | `deny` | list of networks and addresses | none | exceptions from `allow` |
+/// | `secret` | [named tables](#probessecretname) | none | headers for a probe's `secrets` |
+/// | `ca` | [named tables](#probescaname) | none | CAs for a probe's `ca` |
+/// | `client_certificate` | [named tables](#probesclient_certificatename) | none | certificates for a probe's `client_certificate` |
+/// | `proxy` | [named tables](#probesproxyname) | none | proxies for a probe's `proxy` |
 pub fn read(table: &Table<'_, '_>) -> Option<Networks> {
     let list = |key| {
         table

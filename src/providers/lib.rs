@@ -18,7 +18,7 @@
 //! 3. Declare the folder below, and add its `KIND` and its settings to [`KINDS`]. No other code knows the types.
 //! 4. Test it: add `tests/providers/NAME.rs` with a `Subject`, and list it in `mod.rs` there. `tests/run.sh providers` then runs
 //!    every case against it: stale, late, lost and duplicate writes, and every error.
-//! 5. Document it: its grade, its limits and a section in `deploy/guide/providers.md`, its keys in `node-file.md` there, an example in `deploy/node.toml.example`, and
+//! 5. Document it: its grade, its limits and a section in `deploy/guide/providers.md`, its keys above their reader, an example in `deploy/node.toml.example`, and
 //!    the list in `README.md`. The list of all types in `tests/fixtures/nodes/many-errors.txt` changes too.
 //!
 //! HTTP APIs share [`http`], those with tokens and record sets share `cloud`, and AWS's services share `aws`.

@@ -75,8 +75,7 @@ pub(super) fn explain(id: NodeId, reason: RefusalReason) -> String {
         return format!("node {id} is refused, because {reason}: stop it, and delete its data");
     }
     format!(
-        "node {id} is refused, because {reason}: start a node with a new id, and let it take the place of this one with \
-         `quoratectl member replace {id} NEW_ID=SITE@HOST:PORT`"
+        "node {id} is refused, because {reason}: replace it with `quoratectl cluster replace LOST SITE=SSH`"
     )
 }
 

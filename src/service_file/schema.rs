@@ -1,4 +1,4 @@
-//! The JSON Schema of service files, for editors. Tests hold its keys and defaults against the reader.
+//! The JSON Schema of service files, for editors and the manual. Tests hold its keys and defaults against the reader.
 //!
 //! Its keys of `[policy]` are generated from [`crate::validate::POLICY_KEYS`].
 

@@ -85,6 +85,12 @@ async fn drill() {
     // The service's gates know nothing and hold: that alone stops a switch.
     let world = world(lacks()).await;
     let said = world.run(&["switch", "drill", "app"]).await.ends(3);
+    assert!(said.out.contains("\n12 checks pass; `--all` lists them\n"));
+    assert!(!said.out.contains("leadership") && said.out.contains("it is away"));
+    let said = world
+        .run(&["switch", "drill", "app", "--all"])
+        .await
+        .ends(3);
     let lines: Vec<_> = said.out.lines().collect();
     assert!(
         lines[0].contains("would stop a switch of app to us-east-1; "),

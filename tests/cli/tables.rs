@@ -201,7 +201,7 @@ async fn explain() {
         said.out
     );
     assert!(
-        lines[0].contains("Blocked by frozen: service frozen by ada: migration"),
+        lines[1].starts_with("Blocked by frozen: service frozen by ada: migration"),
         "{}",
         said.out
     );
@@ -244,7 +244,7 @@ async fn explain() {
         .await
         .ends(4);
     unknown.complains("has no region `ap-south-1`");
-    unknown.complains("hint: `quoratectl verdict get SERVICE` names its regions");
+    unknown.complains("hint: `quoratectl explain SERVICE` names its regions");
     let here = world
         .run(&["explain", "app", "--to", "eu-west-3"])
         .await

@@ -1,4 +1,4 @@
-//! Certificates are renewed while the cluster runs: the commands of `deploy/guide/certificates.md`, as they are written.
+//! Certificates are renewed while the cluster runs: the commands of `deploy/guide/manual-setup.md`, as they are written.
 
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
@@ -98,9 +98,11 @@ async fn every_certificate_is_renewed_without_a_missed_probe() {
         let _over = over.clone().drop_guard();
         let mut script = prelude(&cluster);
         let mut reloaded = 0;
-        let mut by_hand = blocks(&read("deploy/guide/certificates.md"));
+        let mut by_hand = blocks(&read("deploy/guide/manual-setup.md"));
         by_hand.retain(|block| block.script.contains("distribute"));
-        for block in by_hand {
+        // The last block is one round of three.
+        let round = by_hand.last().expect("the blocks");
+        for block in by_hand.iter().chain([round, round]) {
             let output = Command::new("bash")
                 .args(["-c", &format!("{script}{}", block.script)])
                 .output()

@@ -98,7 +98,7 @@ fn a_lost_disk_is_replaced(cluster: &mut Cluster, server: &DnsServer) {
     fs::remove_dir_all(victim.data()).expect("to remove the store");
     let (started, said) = victim.quorated("run");
     assert!(
-        !started && said.contains("contains no store") && said.contains("member replace"),
+        !started && said.contains("contains no store") && said.contains("cluster replace"),
         "{said}"
     );
 

@@ -101,7 +101,7 @@ async fn a_leader_that_dies_before_it_tells_anybody_loses_and_repeats_nothing() 
         down["text"]
             .as_str()
             .unwrap()
-            .starts_with("app: region west is down"),
+            .starts_with("app: users are sent to a dead region; region west is down"),
         "{down}"
     );
     assert!(
@@ -131,7 +131,7 @@ async fn a_leader_that_dies_before_it_tells_anybody_loses_and_repeats_nothing() 
         node["text"]
             .as_str()
             .unwrap()
-            .starts_with(&format!("node {leader} has not answered")),
+            .starts_with(&format!("users depend on fewer nodes; node {leader} (")),
         "{node}"
     );
 

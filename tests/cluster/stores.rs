@@ -24,7 +24,7 @@ fn member(cluster: &Cluster, asked: u64, id: u64) -> Option<Value> {
 /// Waits until these nodes say, in `member list`, their logs and their metrics, that a member is refused and why.
 fn check_refused(cluster: &mut Cluster, refused: u64, why: &str, by: &[u64], within: Duration) {
     let began = Instant::now();
-    let command = format!("`quoratectl member replace {refused} NEW_ID=SITE@HOST:PORT`");
+    let command = "`quoratectl cluster replace LOST SITE=SSH`".to_owned();
     for asked in by {
         until(
             &format!("node {asked} says why node {refused} is refused"),

@@ -1,7 +1,7 @@
 //! Service files and node configurations as their authors see them: what is accepted, and how each mistake is reported.
 
 mod nodes;
-mod policy_keys;
+pub mod policy_keys;
 mod probes;
 mod properties;
 #[path = "../common/service_file_writer.rs"]

@@ -78,7 +78,7 @@ fn restart_each_watchdog(deployment: &mut Deployment, primary: Side) {
     }
 }
 
-/// Follows certificates.md: a renewal, and the three steps to a new CA.
+/// Follows manual-setup.md: a renewal, and the three steps to a new CA.
 fn replace_certificates(deployment: &Deployment) {
     let pki = deployment.cluster.pki();
     let replace_ca = ["pki", "renew", pki.to_str().unwrap(), "--replace-ca"];

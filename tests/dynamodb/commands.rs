@@ -237,7 +237,7 @@ async fn every_obstacle_to_a_replica_comes_with_a_hint() {
         (
             Health::Denies,
             7,
-            ["no right", "the DynamoDB guide lists the rights"],
+            ["no right", "dynamodb.md in the manual lists the rights"],
         ),
         (Health::Fails, 5, ["status 500", "try again"]),
         (Health::Expired, 7, ["ExpiredTokenException", "renew them"]),

@@ -69,7 +69,7 @@ async fn stalled_replication_ends_the_protection_with_a_notice_and_a_metric() {
     };
     let text = until("people learn it", Duration::from_secs(90), || notice(false));
     assert!(
-        text.starts_with("app: not protected: gate:dynamodb-lag would hold a failover to east: "),
+        text.starts_with("app: users would not be moved in an outage; not protected: gate:dynamodb-lag would hold a failover to east: "),
         "{text}"
     );
     until("the metric has the lag", SOON, || {

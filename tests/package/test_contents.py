@@ -31,5 +31,5 @@ class Contents(Case):
         for page in self.manual.glob("*.md"):
             links = re.findall(r'(?:\]\(|src=")([^)"#\s]+)', page.read_text())
             wanted += [(page.name, link) for link in links if "://" not in link]
-        self.assertIn(("README.md", "quickstart.md"), wanted)
+        self.assertIn(("README.md", "install.md"), wanted)
         self.assertEqual([(page, link) for page, link in wanted if not (self.manual / link).exists()], [])

@@ -330,16 +330,6 @@ async fn each_call_names_the_service_it_is_for() {
     assert_eq!(endpoint.book.service(&www()).as_deref(), Some("web"));
 }
 
-/// The guide shows the same check as the example.
-#[test]
-fn the_guide_shows_the_verification_of_the_example() {
-    let guide = include_str!("../../deploy/guide/providers.md");
-    let example = std::fs::read_to_string(EXAMPLE).unwrap();
-    let start = example.find("def is_genuine").unwrap();
-    let function = example[start..].split("\n\n\n").next().unwrap();
-    assert!(guide.contains(function), "providers.md lacks\n{function}");
-}
-
 #[tokio::test]
 async fn no_odd_answer_passes_the_check() {
     let Some(at) = start().await else { return };

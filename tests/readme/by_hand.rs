@@ -23,17 +23,15 @@ fn the_set_up_and_a_recovery_work_as_written() {
     let Some(mut steps) = Steps::new() else {
         return;
     };
-    for block in guide("manual-setup.md") {
-        steps.block("manual-setup.md", &block);
-    }
-    steps.own("before", "admin", REMEMBER);
-    steps.call("lose node-2 node-3");
     let mut has_restored = false;
-    let mut recovery = guide("recovery.md");
-    // `over_ssh` runs the others.
-    recovery.retain(|block| !block.place.starts_with("laptop"));
-    for block in recovery {
-        steps.block("recovery.md", &block);
+    // `cluster::certificates` runs the others.
+    let blocks = guide("manual-setup.md").into_iter();
+    for block in blocks.filter(|it| !it.script.contains("distribute")) {
+        if block.script.ends_with("quoratectl restore\n") {
+            steps.own("before", "admin", REMEMBER);
+            steps.call("lose node-2 node-3");
+        }
+        steps.block("manual-setup.md", &block);
         if block.script.contains("quoratectl restore --yes") {
             steps.call("return_nodes node-2 node-3");
             has_restored = true;

@@ -85,24 +85,25 @@ chat_lacks() { ! grep -E -- "$1" "$scratch/chat" || fail "the chat has no $1" la
 
 install_and_protect() {
     local create options
-    create=$(block quickstart.md 'cluster create')
-    options=$(grep -o -- '--provider ovh [^`]*' "$here/../../deploy/guide/quickstart.md")
+    create=$(block install.md 'cluster create')
+    options=$(grep -o -- '--provider ovh [^`]*' "$here/../../deploy/guide/install.md")
     sed -i "s/root@/debian@/g; s|--provider rfc2136.*|${options/ovh-eu/http://127.0.0.1:8443/1.0}|" "$create"
     sed -i '/^ID \|^[123]  /d' "${create%.sh}.prints"
     # The record has the zone's default.
-    sed -i 's/TTL 300 s/TTL 3600 s/' "$scratch"/quickstart.md/*.prints
-    follow quickstart.md install.sh
+    sed -i 's/TTL 300 s/TTL 3600 s/' "$scratch"/protect.md/*.prints
+    follow install.md install.sh
     tool quoratectl <<< "#!/bin/bash
 exec env \$(< $scratch/clock) /usr/bin/quoratectl \"\$@\""
-    follow quickstart.md 'cluster create' 'service apply'
+    follow install.md 'cluster create'
+    follow protect.md 'service init' 'service apply'
     grep -F '3 m 19 s: 29 s to detect it, 1 m 50 s to publish, and a TTL of 1 m; resolvers may still keep an earlier answer for 1 h' "$scratch/out" || fail 'the wait' laptop
     check "the probes are artisan's" <<END
 cd "$scratch/eu"
 APP_URL=http://app.example.com TEST_PATIENT= php artisan quorate:service 203.0.113.10 | tail -n 4 > "\$OLDPWD/probe"
 grep -A4 -F 'http://203.0.113.10/health' "\$OLDPWD/app.toml" | tail -n 4 | diff - "\$OLDPWD/probe"
 END
-    check 'a drill passes meanwhile' 'the provider is publishing' <<< 'quoratectl switch drill app'
-    follow quickstart.md 'quoratectl status' 'switch drill'
+    check 'a drill passes meanwhile' 'the provider is publishing' <<< 'quoratectl switch drill app --all'
+    follow protect.md 'quoratectl status' 'switch drill'
     follow laravel.md 'jobs = ' 'cluster apply'
     scheduler_runs_in eu
     chat_lacks ⚠
@@ -116,8 +117,8 @@ until quoratectl verdict get app -o json | jq -e '.verdict.regions[0].verdict ==
 php "$scratch/eu/artisan" up
 END
     on laptop chmod +x deploy.sh
-    follow git.md 'role pipeline'
-    QUORATE_CERT=job/pipeline-deploy.crt QUORATE_KEY=job/pipeline-deploy.key follow laravel.md deploy.sh
+    follow deploy.md 'role pipeline'
+    QUORATE_CERT=job/pipeline-deploy.crt QUORATE_KEY=job/pipeline-deploy.key follow deploy.md deploy.sh
     is_protected
     switches_were adopt
 }
@@ -127,7 +128,7 @@ outage_and_way_home() {
     dns_answers 198.51.100.20
     scheduler_runs_in us
     on eu systemctl start nginx
-    follow quickstart.md 'explain app --to eu' 'switch start'
+    follow protect.md 'explain app --to eu' 'switch start'
     dns_answers 203.0.113.10
     scheduler_runs_in eu
     switches_were 'adopt failover manual'
@@ -155,7 +156,7 @@ three_years_later() {
 new_ca_during_an_outage() {
     cp "$layers/laptop/home/.config/quorate/prod/ca.crt" "$scratch/old-ca.crt"
     { until (($(on node-1 grep -c BEGIN /etc/quorate/ca.crt) == 2)); do sleep 0.1; done; on us systemctl stop nginx; } &
-    follow certificates.md replace-ca
+    follow care.md replace-ca
     wait $!
     local machine
     for machine in eu:quorate-jobs us:quorate-jobs node-{1..3}:quorate; do
@@ -170,10 +171,10 @@ all_nodes_are_lost() {
     check 'a backup' <<< 'quoratectl backup prod.backup'
     lose node-1 node-2 node-3
     check 'new machines' <<< "sed -i 's/203.0.113.11/203.0.113.15/; s/198.51.100.12/198.51.100.14/; s/192.0.2.13/192.0.2.14/' cluster.toml"
-    sed -i 's/^.*# or: //' "$(block recovery.md 'cluster restore')"
-    follow recovery.md 'cluster restore'
+    sed -i 's/^.*# or: //' "$(block care.md 'cluster restore')"
+    follow care.md 'cluster restore'
     [[ -z $(run_schedulers) ]] || fail 'no job runs until a person has looked' laptop
-    follow recovery.md 'quoratectl unfreeze'
+    follow care.md 'quoratectl unfreeze'
     scheduler_runs_in eu
     is_protected
     on eu systemctl stop nginx

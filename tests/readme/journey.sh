@@ -14,11 +14,11 @@ echo >> /usr/bin/quoratectl
 ssh root@203.0.113.11 "printf '[log]\nlevel = \"warn\" # edited\n' >> /etc/quorate/node.toml"
 END
     refused 'a new key is not ignored' 3 differs "tsig-keygen quorate-key > wrong.key; ${create/@quorate.key/@wrong.key} --yes"
-    follow upgrades.md 'cluster upgrade'
+    check 'an upgrade without the file' <<< 'quoratectl cluster upgrade --yes'
     lose node-3
     on node-3 rm -r /var/lib/quorate
     refused 'a lost store' 3 'must not vote again' "$create --yes"
-    follow recovery.md 'cluster replace'
+    follow care.md 'cluster replace'
     check replaced <<'END'
 quoratectl member list -o json | jq -e '[.members[] | [.id, .site]] == [[1, "paris"], [2, "oslo"], [4, "berlin"]]'
 grep -F 192.0.2.14:7700 ~/.config/quorate/config.toml
@@ -52,7 +52,7 @@ grow_and_upgrade_during_an_outage() {
     check 'five voters' <<< 'quoratectl member list | grep -cE " (voter|leader) " | grep -x 5'
     : > "$scratch/chat"
     on eu systemctl stop nginx
-    follow cluster.md 'version = ' 'cluster apply'
+    follow care.md 'version = ' 'cluster apply'
     check 'traffic has moved' '^198.51.100.20$' <<< 'dig +short @192.0.2.53 app.example.com A'
     check 'the chat knows' 'eu is down' < "$scratch/chat.sh"
     local id
@@ -143,7 +143,8 @@ find_no_secret() {
 
 apply='quoratectl cluster apply --yes'
 
-follow git.md
+follow deploy.md 'mkdir services' 'export QUORATE_NODES'
+follow service-file.md
 [[ -z ${grpc_tools:-} ]] || PATH=$grpc_tools:$PATH follow grpc.md
 upgrade_and_replace
 follow cluster.md page-password 'cluster apply'

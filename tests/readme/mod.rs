@@ -6,6 +6,7 @@
 
 mod by_hand;
 mod first_users;
+mod generated;
 mod laravel_postgresql;
 mod over_ssh;
 mod reference;

@@ -2,7 +2,7 @@
 # shellcheck shell=bash disable=SC2154
 
 try_it() {
-    follow try.md 'quorated try'
+    follow plan.md 'quorated try'
     check 'the trial leaves only its file' <<'END'
 quoratectl service check app.toml
 rm app.toml
@@ -18,15 +18,16 @@ END
 plan_with_other_providers() {
     local type options
     for type in cloudflare route53 ovh; do
-        options=$(grep -o -- "--provider $type [^\`]*" "$quickstart")
+        options=$(grep -o -- "--provider $type [^\`]*" "$install")
         grep -oP '@\K\S+' <<< "$options" | on laptop xargs -I{} sh -c 'umask 077; echo 0123456789abcdef0123 > {}'
         refused "the line for $type" 3 --yes "${create%--provider*} $options"
     done
 }
 
 follow_quickstart() {
-    follow quickstart.md 'cluster create' 'notify test'
-    check 'five commands' <<< "test $(sed '/^quoratectl notify test/q' "$quickstart" | grep -c '^quoratectl') = 5"
+    follow install.md 'cluster create'
+    follow protect.md 'service init' 'notify test'
+    check 'five commands' <<< "test $(sed '/^quoratectl notify test/q' "$install" "$protect" | grep -c '^quoratectl') = 5"
     check 'no node has the key of the CA, and the record is adopted' <<'END'
 secret=$(sed -n 2p ~/.config/quorate/prod/ca.key)
 for node in 203.0.113.11 198.51.100.12 192.0.2.13; do
@@ -38,21 +39,22 @@ done
 quoratectl verdict get app -o json | jq -e '.verdict | .not_protected == null and .at_risk == null'
 dig +noall +answer @192.0.2.53 app.example.com A | grep -P '\t60\tIN\tA\t203.0.113.10$'
 END
-    follow quickstart.md 'switch drill' 'switch start'
+    follow protect.md 'switch drill' 'switch start'
     echo "cat '$scratch/chat'" > "$scratch/chat.sh"
-    sed -n '/^<!-- chat -->/,/^```$/p' "$quickstart" | sed '1,2d; $d; s/^/…\n/' > "$scratch/chat.prints"
+    sed -n '/^<!-- chat -->/,/^```$/p' "$protect" | sed '1,2d; $d; s/^/…\n/' > "$scratch/chat.prints"
     [[ -s $scratch/chat.prints ]]
     echo … >> "$scratch/chat.prints"
     step 'the chat' laptop "$scratch/chat.sh" .
 }
 
-quickstart=$here/../../deploy/guide/quickstart.md
-create=$(< "$(block quickstart.md 'cluster create')")
+install=$here/../../deploy/guide/install.md
+protect=$here/../../deploy/guide/protect.md
+create=$(< "$(block install.md 'cluster create')")
 
 start_dns
 serve_release
 use_real_ssh 198.51.100.14 203.0.113.15
-follow quickstart.md install.sh 'scp '
+follow install.md install.sh 'scp '
 try_it
 plan_with_other_providers
 follow_quickstart

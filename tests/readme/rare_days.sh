@@ -70,7 +70,7 @@ cp old.token http.token
 mkdir old && cp -r "$ca" old && cp cluster.toml old.toml && quoratectl backup old.backup
 END
     lose node-3
-    follow recovery.md 'cluster replace'
+    follow care.md 'cluster replace'
     check 'the file has followed' <<< "$apply | grep 'nothing to do'"
     check 'a further machine' <<END
 printf '[machine.madrid]\nssh = "root@198.51.100.14"\n' >> cluster.toml
@@ -132,7 +132,7 @@ one_disk_is_enough() {
     lose node-1 node-4 node-5
     local id
     for id in 1 4 5; do on "node-$id" rm -r /var/lib/quorate; done
-    follow recovery.md 'cluster restore'
+    follow care.md 'cluster restore'
     check 'the survivor had it all' <<END
 quoratectl member list -o json | jq -e '[.members[].id] == [6, 7, 8, 9]'
 quoratectl history audit app | grep 'the last change'
@@ -148,7 +148,7 @@ END
     lose node-1 node-2 node-4 node-5
     for id in 1 2 4 5; do on "node-$id" rm -r /var/lib/quorate; done
     check 'a new laptop' <<< "rm \"$ca/../config.toml\" && find \"$ca\" -type f ! -name 'ca.*' -delete"
-    follow recovery.md 'cluster restore' 'quoratectl unfreeze'
+    follow care.md 'cluster restore' 'quoratectl unfreeze'
     check 'protected again' 'app is up and protected' <<< 'quoratectl status'
     on eu systemctl stop nginx
     check 'traffic has moved' '^198.51.100.20$' <<< 'dig +short @192.0.2.53 app.example.com A'
@@ -157,9 +157,10 @@ END
 start_dns
 serve_release
 use_real_ssh 198.51.100.14
-follow quickstart.md install.sh 'scp '
+follow install.md install.sh 'scp '
 for machine in node-{1..5} eu; do echo 'echo "Welcome, it = \"is\" a [fine] day"' > "$layers/$machine/home/.bashrc"; done
-follow quickstart.md 'cluster create' 'quoratectl status'
+follow install.md 'cluster create'
+follow protect.md 'service init' 'quoratectl status'
 mistakes_stop_at_the_check
 a_leaked_key_changes_without_one_machine
 certificates_are_renewed

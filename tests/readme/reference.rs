@@ -192,7 +192,7 @@ fn every_key_of_the_three_files_is_in_the_reference() {
 
     assert!(
         compare(
-            "context-file.md",
+            "cluster-file.md",
             &keys(|text| quorate::client::context::parse(text).err())
         ) > 5
     );
@@ -285,7 +285,7 @@ for name in sys.argv[1:]:
 }
 
 /// The sources in a directory and below it, without their tests.
-fn sources(directory: &std::path::Path) -> String {
+pub fn sources(directory: &std::path::Path) -> String {
     let files = std::fs::read_dir(directory)
         .unwrap()
         .map(|file| file.unwrap().path());

@@ -97,8 +97,8 @@ add_region us 198.51.100.20
 use_real_ssh 198.51.100.20
 on laptop ln -s "$package"/quorate_*.deb .
 on laptop apt install "$package"/quorate_*.deb
-follow quickstart.md 'scp '
-follow quickstart.md 'cluster create'
+follow install.md 'scp '
+follow install.md 'cluster create'
 
 # visit REGION COUNT: DNS leads to this region, where the visitor's session reaches this count.
 visit() {

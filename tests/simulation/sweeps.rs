@@ -144,7 +144,7 @@ fn a_healthy_cluster_raises_no_notice_in_an_hour() {
     check([script.to_owned()]);
 }
 
-/// The table in `deploy/guide/timing.md`.
+/// The table in `deploy/guide/switching.md`.
 #[test]
 #[ignore = "tier: release"]
 fn short_outages_move_traffic_only_if_the_policy_says_so() {

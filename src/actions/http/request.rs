@@ -36,6 +36,18 @@ pub(super) enum Origin {
 }
 
 impl Request {
+    /// # Node file: `action.NAME.check`
+    ///
+    /// `run` and `done` have the same keys. `url`, `headers`, `body` and the values in `json` may have [placeholders](actions.md#http).
+    ///
+    /// | key | value | default | meaning |
+    /// |---|---|---|---|
+    /// | `url` | API URL, also with a query | required | where the request goes |
+    /// | `method` | `"GET"`, `"HEAD"`, `"POST"`, `"PUT"`, `"PATCH"`, `"DELETE"` or `"PURGE"` | `"POST"`; for `done`, `"GET"` | its method |
+    /// | `headers` | table of strings | with a body, `Content-Type: application/json` | headers without secrets |
+    /// | `body` | text | the JSON that a [program](actions.md#programs) gets, with `call` set to `check`, `run` or `done`; none for GET, HEAD and DELETE | its body |
+    /// | `status` | list such as `[200, "4xx", "200-204"]` | 2xx except 202 | the statuses that pass |
+    /// | `json` | table of JSON pointers | none | expected values: `{ "/role" = "primary", "/ready" = { min = 3, max = 9 } }`. `"/pause" = { not = true }` passes if `pause` has another value or is missing. Its parent object must exist |
     pub fn read(verb: &'static str, table: &Table<'_, '_>, examples: &[Values]) -> Option<Self> {
         let url = table.need("url").and_then(|value| {
             // The paths of many webhooks are secrets.

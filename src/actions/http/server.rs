@@ -87,6 +87,14 @@ pub(super) struct Region {
 }
 
 impl Region {
+    /// # Node file: `action.NAME.region.NAME`
+    ///
+    /// | key | value | default | meaning |
+    /// |---|---|---|---|
+    /// | `url` | API URL | none | the value of `${to.url}` or `${from.url}` |
+    /// | `values` | table of strings, integers and booleans | none | the values of `${to.NAME}` or `${from.NAME}` |
+    /// | `secrets` | table of secrets | none | secret headers for this `url`. They override the action's secrets of the same name |
+    /// | `ca` | path | the action's `ca` | the CAs for this `url` |
     pub fn read(
         table: &Table<'_, '_>,
         inherited: Option<&Access>,

@@ -75,7 +75,7 @@ impl Counters {
         self.registry().families.clone()
     }
 
-    fn describe(&self, name: &KeyName, help: SharedString) {
+    pub(super) fn describe(&self, name: &KeyName, help: SharedString) {
         let name = name.as_str().to_owned();
         self.registry().families.entry(name).or_default().help = Some(help);
     }

@@ -23,7 +23,7 @@ struct Gauges(BTreeMap<&'static str, String>);
 impl Gauges {
     /// Call it only once for each series.
     fn set(&mut self, name: &'static str, labels: &[(&str, &str)], value: f64) {
-        let head = || text::head(name, "gauge", help::of_gauge(name).as_deref());
+        let head = || text::head(name, "gauge", help::of(name).as_deref());
         let lines = self.0.entry(name).or_insert_with(head);
         text::sample(lines, name, &text::labels(labels.iter().copied()), value);
     }

@@ -11,10 +11,11 @@ mod text;
 use std::iter::{empty, once_with};
 use std::sync::Arc;
 
-use metrics::{counter, describe_counter, describe_histogram};
+use metrics::counter;
 
 pub use self::counters::Counters;
 use self::counters::Value;
+pub use self::help::METRICS;
 use crate::cluster::Cluster;
 use crate::http::Answers;
 use crate::long_text::LongText;
@@ -36,27 +37,9 @@ pub struct NodeAnswers {
 pub fn install() -> Counters {
     let counters = Counters::default();
     let _ = metrics::set_global_recorder(counters.clone());
-    describe_counter!(SWITCHES, "Switches that this node wrote as the leader");
-    describe_counter!(
-        "quorate_leaderships_total",
-        "How often this node became the leader"
-    );
-    describe_histogram!(
-        OUTAGES,
-        "From the first failed probe until the verdict, and until DNS was written"
-    );
-    describe_histogram!(
-        "quorate_probe_seconds",
-        "Duration of the probes from this site"
-    );
-    describe_histogram!(
-        "quorate_provider_call_seconds",
-        "Duration of the calls to DNS providers"
-    );
-    describe_histogram!(
-        "quorate_log_sync_seconds",
-        "How long the disk took to store log entries"
-    );
+    for (name, _, help) in METRICS {
+        counters.describe(&(*name).into(), (*help).into());
+    }
     counter!("quorate_leaderships_total").increment(0);
     counters
 }

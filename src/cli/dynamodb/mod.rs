@@ -119,7 +119,7 @@ fn failure(dynamodb: &DynamoDb, table: &Table, fault: &AwsError) -> Failure {
             let denied = fault.is("AccessDeniedException");
             let hint = match clock_is_off {
                 Some(detail) if !denied => format!("{detail}: {SET_THE_CLOCK}"),
-                _ if denied => "the DynamoDB guide lists the rights that each command needs".to_owned(),
+                _ if denied => "dynamodb.md in the manual lists the rights that each command needs".to_owned(),
                 _ => "AWS does not take these credentials: renew them, or give others with AWS_PROFILE or --profile"
                     .to_owned(),
             };

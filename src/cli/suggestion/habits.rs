@@ -38,14 +38,11 @@ const COMMANDS: &[(&str, &str)] = &[
     ("get|list|ls|show|describe provider|zone", "provider list"),
     ("get|list|ls|show switches|failover", "switch list"),
     ("get|list|ls|show event|incident", "history incidents"),
-    (
-        "get|list|ls|show|describe service|svc|all|pod",
-        "verdict get",
-    ),
-    ("service status|describe", "verdict get"),
+    ("get|list|ls|show|describe service|svc|all|pod", "explain"),
+    ("service status|describe", "explain"),
     (
         "get|show|describe|status|get-health-check-status",
-        "verdict get",
+        "explain",
     ),
     (
         "list|ls|list-health-check|list-resource-record-set",

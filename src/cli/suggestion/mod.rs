@@ -206,6 +206,7 @@ impl Line {
             "service apply" if is_cluster => "cluster apply",
             "service apply --dry-run" if is_cluster => "cluster apply --dry-run",
             "verdict get" if subject.is_none() => "verdict list",
+            "explain" if subject.is_none() => "status",
             // Who asks for a rehearsal must not be handed the real thing.
             "switch start" | "rollout start" if self.has("--dry-run") => {
                 self.flags.retain(|flag| flag.name != "--dry-run");

@@ -22,6 +22,9 @@ pub struct Arguments {
     /// The region to rehearse [default: where a failover would go now]
     #[arg(long, value_name = "REGION")]
     to: Option<String>,
+    /// Also list the checks that pass
+    #[arg(long)]
+    all: bool,
 }
 
 pub async fn run(
@@ -29,7 +32,7 @@ pub async fn run(
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let Arguments { service, to } = arguments;
+    let Arguments { service, to, all } = arguments;
     let request = v1::DrillRequest {
         service,
         to: to.unwrap_or_default(),
@@ -40,7 +43,7 @@ pub async fn run(
         v1::drill_response::Message::Report(report) => Some(Step::Report(report)),
     })
     .await?;
-    screen.answer(&report, describe)?;
+    screen.answer(&report, |report| describe(report, all))?;
     Ok(if report.stops == 0 {
         Exit::Done
     } else {
@@ -48,7 +51,7 @@ pub async fn run(
     })
 }
 
-fn describe(report: &DrillReport) -> String {
+fn describe(report: &DrillReport, lists_all: bool) -> String {
     let from = report
         .from
         .as_deref()
@@ -62,12 +65,19 @@ fn describe(report: &DrillReport) -> String {
         ms(report.took_ms)
     );
     let wait = report.failover_time.as_ref();
+    let mut listed = report.findings.clone();
+    listed.retain(|it| lists_all || it.outcome() != RuleOutcome::Pass || it.hint.is_some());
+    let passed = match report.findings.len() - listed.len() {
+        0 => String::new(),
+        count => format!("{count} checks pass; `--all` lists them\n"),
+    };
+    let gap = if listed.is_empty() { "" } else { "\n" };
     format!(
-        "{}\n{rehearsed}{}\n{}{}",
+        "{}\n{rehearsed}{}{passed}{gap}{}{}",
         printable(&report.conclusion),
         wait.map_or(String::new(), |it| printable(&it.detail) + "\n"),
-        findings(&report.findings),
-        hints(&report.findings)
+        findings(&listed),
+        hints(&listed)
     )
 }
 

@@ -58,6 +58,18 @@ fn policy(_: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, String> {
     ))
 }
 
+/// # Node file: `provider.NAME` of type `azure`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `subscription_id`, `resource_group` | text | required | where the zones are |
+/// | `managed_identity` | boolean | `false` | `true` uses the identity of the machine |
+/// | `tenant_id` | text | required without a managed identity | the directory of the application |
+/// | `client_id` | text | required without a managed identity | the application, or a user-assigned identity |
+/// | `client_secret_file`, `client_secret_env` | secret | required without a managed identity | the value of the application's secret |
+/// | `cloud` | `"public"`, `"china"` or `"us-government"` | `"public"` | which of Azure's clouds |
+/// | `base_url` | API URL | set by `cloud` | Azure Resource Manager |
+/// | `token_url` | API URL | set by `cloud` and tenant, or by the managed identity | the full URL of the token endpoint |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let subscription_id = table.need("subscription_id").and_then(guid);
     let resource_group = table

@@ -43,6 +43,13 @@ fn policy(_: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, String> {
     Ok(super::policy(records))
 }
 
+/// # Node file: `provider.NAME` of type `cloudflare`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `token_file`, `token_env` | secret | required | an API token |
+/// | `zone_ids` | table of zones and their ids | found by name, which needs Zone / Zone / Read | `{ "example.com" = "023e105f4ecef8ad9ca31a8372d0c353" }` |
+/// | `base_url` | API URL | `"https://api.cloudflare.com/client/v4"` | the API |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     Some(Arc::new(access(table, environment)?))
 }

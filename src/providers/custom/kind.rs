@@ -52,6 +52,15 @@ impl Settings for ExecConfig {
     }
 }
 
+/// # Node file: `provider.NAME` of type `webhook`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `url` | API URL | required | your endpoint, which speaks the [provider protocol](provider-protocol.md) |
+/// | `secret_file`, `secret_env` | secret | required | signs each call; 16 or more bytes |
+/// | `grade` | `"B"` or `"C"` | `"C"` | [`"B"`](providers.md#grades) if your code compares `expected` and writes in one transaction |
+/// | `timeout` | 1 s to 1 min | `"10s"` | for each call |
+/// | `rollouts` | boolean | `false` | `true` if your code understands [shares of the traffic](provider-protocol.md#shares-of-the-traffic) |
 fn webhook(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let url = table.need("url").and_then(|value| value.parse());
     let secret = secret(table, "secret", environment);
@@ -68,6 +77,17 @@ fn webhook(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dy
     }))
 }
 
+/// # Node file: `provider.NAME` of type `exec`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `program` | path | required | your [program](security.md#programs-that-a-node-runs), which speaks the [provider protocol](provider-protocol.md) |
+/// | `arguments` | list of strings | none | the same for every call |
+/// | `atomic` | boolean | `true` | `false` if it [writes in steps](provider-protocol.md#programs-that-write-in-steps) |
+/// | `testable` | boolean | `false` | `true` if the program handles the [requests](provider-protocol.md#programs-that-can-be-tested) of `provider test` |
+/// | `min_ttl` | 1 s to a day | none | Quorate raises a lower TTL to this |
+/// | `max_runs` | 1 to 1,000 | no limit | concurrent runs per node |
+/// | `grade`, `timeout`, `rollouts` | | | as for [`webhook`](#providername-of-type-webhook) |
 fn exec(table: &Table<'_, '_>, _: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let program = table.need("program").and_then(|value| absolute(&value));
     let arguments = table.texts("arguments");

@@ -41,6 +41,12 @@ fn policy(options: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, Str
     policy_of_account(options.account.as_deref(), records)
 }
 
+/// # Node file: `provider.NAME` of type `global-accelerator`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `account_id` | 12 digits, in quotes | accelerators are looked up, which needs one more permission | the AWS account of the accelerators |
+/// | `access_key_id_file`, `access_key_id_env`, `secret_access_key_file`, `secret_access_key_env`, `session_token_file`, `session_token_env`, `profile`, `endpoint_url`, `endpoints` | | | access to AWS, as in [`dynamodb`](#dynamodb) |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let account = table.get("account_id").map(|value| value.read(account_id));
     let aws = aws(table, environment);

@@ -52,6 +52,14 @@ fn policy(_: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, String> {
     Ok(super::permissions::policy("PROJECT", true, records))
 }
 
+/// # Node file: `provider.NAME` of type `google`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `project` | text | required | the id of the project that has the zones |
+/// | `credentials_file`, `credentials_env` | secret | `GOOGLE_APPLICATION_CREDENTIALS`, gcloud's file, or the machine's account | Google's JSON, such as the key of a service account |
+/// | `managed_zones` | table of zones and their names at Google | found by domain, which needs `dns.managedZones.list` | `{ "example.com" = "example-com" }` |
+/// | `base_url` | API URL | `"https://dns.googleapis.com/dns/v1"` | the API |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let project = table.need("project").and_then(|value| {
         value.read(|text| {

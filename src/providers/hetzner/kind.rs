@@ -43,6 +43,12 @@ fn policy(_: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, String> {
     Ok(super::permissions::policy(records))
 }
 
+/// # Node file: `provider.NAME` of type `hetzner`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `token_file`, `token_env` | secret | required | a token of the Cloud API |
+/// | `base_url` | API URL | `"https://api.hetzner.cloud/v1"` | the API |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let token = secret(table, "token", environment);
     // Another secret in its place must not be sent to Hetzner.

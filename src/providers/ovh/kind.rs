@@ -68,6 +68,20 @@ fn policy(options: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, Str
     Ok(grants)
 }
 
+/// # Node file: `provider.NAME` of type `ovh`
+///
+/// Give either the three keys of an application, or the two of a service account.
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `endpoint` | `"ovh-eu"`, `"ovh-ca"` or `"ovh-us"` | required, unless there is a `base_url` | the API |
+/// | `base_url` | API URL | none | another API, in place of `endpoint` |
+/// | `application_key_file`, `application_key_env` | secret | | the application key |
+/// | `application_secret_file`, `application_secret_env` | secret | | the application secret |
+/// | `consumer_key_file`, `consumer_key_env` | secret | | the consumer key |
+/// | `client_id_file`, `client_id_env` | secret | | the id of a service account |
+/// | `client_secret_file`, `client_secret_env` | secret | | its secret |
+/// | `token_url` | API URL | set by `endpoint`; required for another API | the token endpoint for a service account |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let endpoint = endpoint(table);
     if is_written(table, "client_id") {

@@ -40,6 +40,13 @@ fn policy(_: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, String> {
     Ok(super::policy(records))
 }
 
+/// # Node file: `provider.NAME` of type `powerdns`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `base_url` | API URL | required | such as `"http://127.0.0.1:8081"` |
+/// | `api_key_file`, `api_key_env` | secret | required | the API key |
+/// | `server` | text | `"localhost"` | the server's name in the API |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let base_url = table.need("base_url").and_then(|value| value.parse());
     let server = table

@@ -46,6 +46,12 @@ fn policy(options: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, Str
     Ok(super::policy(&options.key, records))
 }
 
+/// # Node file: `provider.NAME` of type `rfc2136`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `server` | `HOST[:PORT]` | required | the primary server. The default port is 53 |
+/// | `key` | table | required | the TSIG key, with the keys below |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let server = table.need("server").and_then(|value| value.parse());
     let key = table
@@ -63,6 +69,14 @@ fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn S
 }
 
 /// A TSIG key: its name, its algorithm and its secret. A key file of the DNS server gives what the table leaves out.
+///
+/// # Node file: `provider.NAME.key` of type `rfc2136`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `name` | domain name | from the key file; else required | the key's name at the server |
+/// | `algorithm` | `"hmac-sha256"`, `"hmac-sha384"` or `"hmac-sha512"` | from the key file; else `"hmac-sha256"` | its algorithm |
+/// | `secret_file`, `secret_env` | secret | required | 16 or more bytes in base64, or the key file of BIND or Knot |
 fn tsig_key(
     table: &Table<'_, '_>,
     environment: Environment<'_>,

@@ -63,6 +63,14 @@ fn policy(options: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, Str
     ))
 }
 
+/// # Node file: `provider.NAME` of type `route53`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `hosted_zones` | table of zones and their ids | found by name, which needs permission to list hosted zones | `{ "example.com" = "Z0123456789ABCDEFGHIJ" }` |
+/// | `set_identifier` | 1 to 128 characters | none | the record set that fails over, for records with a routing policy |
+/// | `partition` | `"aws"`, `"aws-cn"`, `"aws-us-gov"`, `"aws-eusc"`, `"aws-iso"`, `"aws-iso-b"`, `"aws-iso-e"` or `"aws-iso-f"` | `"aws"` | the account's partition |
+/// | `access_key_id_file`, `access_key_id_env`, `secret_access_key_file`, `secret_access_key_env`, `session_token_file`, `session_token_env`, `profile`, `endpoint_url`, `endpoints` | | | access to AWS, as in [`dynamodb`](#dynamodb) |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let zones = table.table("hosted_zones", |zones| {
         let zone = |(name, id): (String, Value<'_, '_>)| {

@@ -58,7 +58,7 @@ pub enum CreateError {
 pub enum OpenError {
     #[error(
         "{0} contains no store. For a new node, create one with `quorated init`. A node that lost its disk needs a new id: \
-         use `quoratectl member replace ID NEW_ID=SITE@HOST:PORT`"
+         use `quoratectl cluster replace LOST SITE=SSH`"
     )]
     Missing(PathBuf),
     #[error("{0} is in use by another process")]
@@ -86,7 +86,7 @@ pub enum OpenError {
 }
 
 const HINT: &str = "This node must not vote with it. Move the directory away, and rejoin under a new node id with \
-                    `quoratectl member replace ID NEW_ID=SITE@HOST:PORT`";
+                    `quoratectl cluster replace LOST SITE=SSH`";
 
 pub(crate) fn corrupt(file: &Path, entry: Option<u64>, why: impl fmt::Display) -> OpenError {
     OpenError::Corrupt {

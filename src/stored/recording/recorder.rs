@@ -115,7 +115,6 @@ impl Recorder {
             segment: None,
             paused_until: None,
         };
-        describe_metrics();
         let thread = thread::Builder::new()
             .name("quorate-history".to_owned())
             .spawn(move || writer.run(&receiver))?;
@@ -232,21 +231,6 @@ impl Drop for Recorder {
             let _ = thread.join();
         }
     }
-}
-
-fn describe_metrics() {
-    metrics::describe_counter!(
-        "quorate_history_bytes_total",
-        "Bytes written to this node's history"
-    );
-    metrics::describe_counter!(
-        "quorate_history_missed_total",
-        "Entries missing from this node's history"
-    );
-    metrics::describe_gauge!(
-        "quorate_history_recording",
-        "1 while this node records its history"
-    );
 }
 
 struct Writer {

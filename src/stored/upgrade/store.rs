@@ -16,7 +16,7 @@ const README: &str = "\
 This is the node's store as it was before the upgrade to Quorate 0.2.
 
 Never start a node with it while the other nodes go on: it lacks the votes that the node has given since, so the node could vote
-twice in one election. The guide \"Upgrades\" describes the way back. Delete this directory when you no longer need it.
+twice in one election. upgrades.md in the manual describes the way back. Delete this directory when you no longer need it.
 ";
 
 /// Copies the store in `dir`, which the caller has locked, and returns where the copy is. It is durable when this returns.

@@ -133,6 +133,15 @@ impl Finding {
         self.condition.harm()
     }
 
+    /// The text of its notice, after what users suffer or risk. `all` are the findings of its service.
+    pub(crate) fn alert(&self, text: String, all: &[Self]) -> String {
+        let users = all.iter().find_map(Self::harm).or(self.kind.0.stake);
+        match users.filter(|_| !self.is_planned) {
+            Some(users) => format!("{users}; {text}"),
+            None => text,
+        }
+    }
+
     /// Sorts findings, the worst first.
     pub fn sort(findings: &mut [Self]) {
         findings.sort_by_key(|it| (it.condition, it.explained_by.is_some(), it.kind));

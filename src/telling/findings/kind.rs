@@ -21,6 +21,10 @@ pub(crate) struct Kind {
     pub word: &'static str,
     /// That gives its severity. A finding has another one if its users are better or worse off than usual.
     pub condition: Condition,
+    /// For the manual.
+    pub meaning: &'static str,
+    /// What it means for users while they suffer no harm. Its alert begins with that.
+    pub stake: Option<&'static str>,
     pub in_service: Option<fn(&Survey<'_>) -> Option<Finding>>,
     pub in_region: Option<fn(&Survey<'_>, &Region) -> Vec<Finding>>,
     pub in_cluster: Option<fn(&ClusterState) -> Vec<Finding>>,
@@ -29,10 +33,12 @@ pub(crate) struct Kind {
 
 impl Kind {
     /// One that has no notice, and that the log does not show.
-    pub const fn new(word: &'static str, condition: Condition) -> Self {
+    pub const fn new(word: &'static str, condition: Condition, meaning: &'static str) -> Self {
         Self {
             word,
             condition,
+            meaning,
+            stake: None,
             in_service: None,
             in_region: None,
             in_cluster: None,
@@ -187,7 +193,11 @@ impl FindingKind {
         self.0.word
     }
 
-    pub(crate) fn condition(self) -> Condition {
+    pub fn meaning(self) -> &'static str {
+        self.0.meaning
+    }
+
+    pub fn condition(self) -> Condition {
         self.0.condition
     }
 
@@ -199,7 +209,7 @@ impl FindingKind {
         Some(self.notice()?.topic)
     }
 
-    pub(crate) fn notice_delay(self) -> Duration {
+    pub fn notice_delay(self) -> Duration {
         self.notice().map_or(Duration::ZERO, |notice| notice.delay)
     }
 

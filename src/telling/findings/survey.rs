@@ -88,7 +88,7 @@ impl Survey<'_> {
                 finding.text += &format!(" while {drain}");
                 finding = finding.planned_if(true).with_condition(Condition::Fine);
             }
-            finding.with_command(self.advice(Advice::Verdict))
+            finding.with_command(self.advice(Advice::Explain))
         };
         found.into_iter().map(weigh).collect()
     }

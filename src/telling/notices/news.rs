@@ -32,7 +32,11 @@ impl ClusterState {
 
         for finding in self.cluster_findings().into_iter().chain(own) {
             if let Some(topic) = &finding.topic {
-                add(topic, finding.is_planned, finding.sentence());
+                add(
+                    topic,
+                    finding.is_planned,
+                    finding.alert(finding.sentence(), &[]),
+                );
             }
         }
         for (name, service) in self.services() {
@@ -42,6 +46,7 @@ impl ClusterState {
                     let text = self
                         .word_block(finding, &findings)
                         .unwrap_or_else(|| finding.sentence());
+                    let text = finding.alert(text, &findings);
                     add(topic, finding.is_planned, format!("{name}: {text}"));
                 }
             }

@@ -1,7 +1,7 @@
 //! The words of summaries. What needs a person comes first, because a pager shows only the beginning.
 
 use crate::findings::topic::TopicMeaning;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_rules::{
     GroupKind, NoticeChange, Occasion, RegionName, ServiceName, ServiceState, StepHold,
@@ -16,6 +16,7 @@ use crate::state::ClusterState;
 use crate::status::failure::cause_of_failure;
 use crate::status::readiness::{Defect, Hindrance};
 use crate::status::service::{failover_status, has_missed_switch};
+use crate::status::users::Harm;
 
 /// A list takes no further name once it has this length in bytes.
 const NAMES_LIMIT: usize = 60;
@@ -156,6 +157,7 @@ impl ClusterState {
             (0, None) => format!("the outage of region {region} is over"),
             _ => format!("region {region} is down for {}", count_services(down)),
         }];
+        parts.splice(..0, self.word_users(group).filter(|_| down > 0));
         parts.extend(word_clauses(clauses, |_| false));
         if flaps && occasion != Occasion::End {
             let calm = human_duration(SAME_OUTAGE);
@@ -174,6 +176,24 @@ impl ClusterState {
         parts.extend(present_reason.map(|reason| format!("one probe says: {reason}")));
         parts.push(format!("see `quoratectl history incidents {id}`"));
         Some((occasion, parts.join("; ")))
+    }
+
+    /// What the users of a group's open alerts suffer, or else risk. A summary begins with that.
+    fn word_users(&self, group: &Group) -> Option<String> {
+        let alerts = || {
+            let open = group.members().filter(|it| !it.is_over);
+            open.map(|it| &it.topic).filter(|it| !it.is_planned())
+        };
+        let names: BTreeSet<_> = alerts().filter_map(Topic::service).collect();
+        let services = names.into_iter().filter_map(|it| self.services().get(it));
+        let is_harmed = |service: &&ServiceState| {
+            let mut regions = service.config().regions.iter();
+            regions.any(|region| self.harm_in(service, region) != Harm::default())
+        };
+        match services.filter(is_harmed).count() {
+            0 => alerts().find_map(|it| it.kind().0.stake).map(str::to_owned),
+            count => Some(format!("users of {} get errors", count_services(count))),
+        }
     }
 
     /// What the outage of a region means for a service now.
@@ -270,7 +290,8 @@ impl ClusterState {
                 .push(member);
         }
         let is_quoted = |it: &Member| !it.text.is_empty() && (!it.is_over || it.is_news());
-        let mut parts = word_clauses(clauses, is_quoted);
+        let mut parts = Vec::from_iter(self.word_users(group));
+        parts.extend(word_clauses(clauses, is_quoted));
         parts.extend(group.members().find_map(|it| self.missing_quote(it)));
         parts.push("see `quoratectl status`".to_owned());
         parts.join("; ")

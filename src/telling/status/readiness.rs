@@ -374,7 +374,9 @@ impl Readiness {
     pub fn at_risk(&self) -> Option<String> {
         let first = self.risks.first()?;
         let alike = self.risks.iter().filter(|risk| risk.gap == first.gap);
-        let nodes: Vec<_> = alike.map(|risk| risk.node.to_string()).collect();
+        let nodes: Vec<_> = alike
+            .map(|risk| format!("{} ({})", risk.node, risk.site))
+            .collect();
         Some(format!(
             "no failover if node {} dies with the region: then {}",
             nodes.join(" or "),
@@ -416,7 +418,7 @@ impl Defect {
                 ..
             }
             | Self::Disputed { .. }
-            | Self::MinActive(_) => Advice::Verdict,
+            | Self::MinActive(_) => Advice::Explain,
             Self::Nodes(gap) => return gap.pointer(service),
             _ => return None,
         };

@@ -24,7 +24,8 @@ pub enum StepDefect {
     #[error("a check for a switch to {to} fails at node {node}: {why}")]
     Fails {
         service: ServiceName,
-        node: NodeId,
+        /// With its site.
+        node: String,
         to: RegionName,
         why: String,
     },
@@ -98,7 +99,7 @@ impl ClusterState {
             .find(|(to, _)| standbys.contains(to))?;
         Some(StepDefect::Fails {
             service: name.clone(),
-            node,
+            node: self.name_node(node),
             to: to.clone(),
             why: why.clone(),
         })

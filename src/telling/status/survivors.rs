@@ -64,7 +64,7 @@ impl Gap {
             | Self::NoStandby {
                 region: Some(_), ..
             }
-            | Self::ShakyStandby => Some(Pointer::to(&Advice::Verdict(service.clone()))),
+            | Self::ShakyStandby => Some(Pointer::to(&Advice::Explain(service.clone()))),
             Self::CannotWrite(_) => Some(Pointer::to(&Advice::CheckRecords(service.clone()))),
             Self::NoPublicPort { .. } => Some(Pointer::to(&Advice::Drill(service.clone()))),
             Self::TooFewSites { .. }
@@ -138,6 +138,7 @@ impl Gap {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Risk {
     pub node: NodeId,
+    pub site: Site,
     pub gap: Gap,
 }
 
@@ -303,6 +304,7 @@ impl Survivors<'_> {
         let risk = |node: &Survivor<'_>| {
             Some(Risk {
                 node: node.id,
+                site: node.site.clone(),
                 gap: self.gap_without(Some(node.id))?,
             })
         };

@@ -78,7 +78,7 @@ impl ClusterState {
             service.roster().members().iter().filter_map(describe),
             ", and ",
         );
-        (!expiring.is_empty()).then(|| format!("{expiring}. Writes stop without it: run `quoratectl pki renew DIR`, and copy the files there"))
+        (!expiring.is_empty()).then(|| format!("{expiring}. Writes stop without it: list the server under `watchdogs` in cluster.toml, and run `quoratectl cluster apply`"))
     }
 }
 

@@ -26,10 +26,8 @@ fn a_dead_region_keeps_its_key_and_is_urgent_only_while_it_has_traffic() {
 }
 
 #[test]
-fn each_kind_is_in_the_manual_and_has_a_known_topic() {
-    let manual = include_str!("../../../deploy/guide/findings.md");
+fn each_kind_has_a_known_topic() {
     for kind in FindingKind::all() {
-        assert!(manual.contains(&format!("`{}`", kind.word())), "{kind:?}");
         assert!(
             kind.topic()
                 .is_none_or(|topic| NoticeTopic::named(topic.word) == Some(topic)),
@@ -37,4 +35,36 @@ fn each_kind_is_in_the_manual_and_has_a_known_topic() {
         );
         assert_eq!(FindingKind::named(kind.word()), Some(kind));
     }
+}
+
+#[test]
+fn each_alert_says_what_it_means_for_users() {
+    // Their own words do, or no user is concerned.
+    let plain = [
+        "high-ttl", "switch", "frozen", "drain", "version", "channel",
+    ];
+    let alerts =
+        FindingKind::all().filter(|it| it.topic().is_some() && !plain.contains(&it.word()));
+    for kind in alerts {
+        let finding = Finding::new(kind, None, "", "");
+        let alert = finding.alert("why".to_owned(), std::slice::from_ref(&finding));
+        assert!(
+            alert.contains("users") && alert.ends_with("; why"),
+            "{kind:?}"
+        );
+    }
+}
+
+#[test]
+fn an_alert_about_a_record_begins_with_the_harm_that_users_suffer() {
+    let mut world = World::pair(1);
+    world.unwritable.insert(name(0));
+    world.kill("west", 0..1);
+    world.run(20);
+    let news = world.state.news();
+    let text = &news[&quorate_rules::Topic::Stuck(name(0))];
+    assert!(
+        text.starts_with("app-0: users are sent to a dead region; "),
+        "{text}"
+    );
 }

@@ -28,7 +28,7 @@ fn a_probe_that_is_not_needed_makes_the_region_degraded_and_the_next_one_down() 
     assert_eq!(
         cluster.state.news().into_values().collect::<Vec<_>>(),
         [
-            "app: region eu is degraded: 3 of 3 sites see probe 2 fail, which `need` tolerates: timeout; see `quoratectl verdict get app`"
+            "app: users may get errors or slow answers; region eu is degraded: 3 of 3 sites see probe 2 fail, which `need` tolerates: timeout; see `quoratectl explain app`"
         ]
     );
 

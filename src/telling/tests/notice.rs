@@ -39,7 +39,7 @@ fn an_outage_is_one_notice_and_its_end_in_spite_of_elections() {
     assert_eq!(
         tell(&mut cluster),
         [
-            "app: region west is down (3 of 3 sites report it down): timeout; see `quoratectl verdict get app`"
+            "app: users are sent to a dead region; region west is down (3 of 3 sites report it down): timeout; see `quoratectl explain app`"
         ]
     );
     cluster.elect();
@@ -59,7 +59,7 @@ fn an_outage_is_one_notice_and_its_end_in_spite_of_elections() {
         texts,
         [
             "failover app: west -> east (3 of 3 sites report west down)",
-            "app: not protected: west is down, so it cannot take over: see `quoratectl verdict get app`"
+            "app: users would not be moved in an outage; not protected: west is down, so it cannot take over: see `quoratectl explain app`"
         ]
     );
     assert!(tell(&mut cluster)[0].starts_with("app: DNS answers east, "));

@@ -50,15 +50,15 @@ fn a_standby_that_sites_cannot_see_is_a_risk_and_then_a_defect() {
     cluster.sees(3, US, Outcome::Fail, 3);
     assert_eq!(
         called(&cluster),
-        "at risk: no failover if node 1 or 2 dies with the region: then too few sites see a standby up, because us is not up from c: \
-         see `quoratectl verdict get app`"
+        "at risk: no failover if node 1 (a) or 2 (b) dies with the region: then too few sites see a standby up, because us is not up from c: \
+         see `quoratectl explain app`"
     );
     assert_eq!(topics(&cluster), ["at-risk"]);
 
     cluster.sees(2, US, Outcome::Fail, 3);
     assert_eq!(
         called(&cluster),
-        "not protected: us is down, so it cannot take over: see `quoratectl verdict get app`"
+        "not protected: us is down, so it cannot take over: see `quoratectl explain app`"
     );
     assert_eq!(topics(&cluster), ["region-down", "not-protected"]);
 }
@@ -67,7 +67,7 @@ fn a_standby_that_sites_cannot_see_is_a_risk_and_then_a_defect() {
 fn a_dead_node_is_a_risk_without_a_notice_for_each_service() {
     let mut cluster = serving();
     cluster.silence(3, Duration::from_secs(20));
-    assert!(called(&cluster).starts_with("at risk: no failover if node 1 or 2 dies"));
+    assert!(called(&cluster).starts_with("at risk: no failover if node 1 (a) or 2 (b) dies"));
     assert_eq!(topics(&cluster), [""; 0]);
 
     for region in [EU, US] {
@@ -88,7 +88,7 @@ fn some_node_must_have_found_that_it_can_write() {
     checks(&mut cluster, 1, finds(Some("app: REFUSED")));
     assert_eq!(called(&cluster), "protected");
     checks(&mut cluster, 2, finds(None));
-    assert!(called(&cluster).starts_with("at risk: no failover if node 3 dies"));
+    assert!(called(&cluster).starts_with("at risk: no failover if node 3 (c) dies"));
     checks(&mut cluster, 3, SelfCheck::default());
     assert_eq!(
         called(&cluster),
@@ -110,7 +110,7 @@ fn misses(cluster: &mut Cluster, node: NodeId, peers: &[NodeId]) {
 fn the_node_that_connects_the_others_is_a_risk() {
     let mut cluster = serving();
     misses(&mut cluster, 1, &[3]);
-    assert!(called(&cluster).starts_with("at risk: no failover if node 2 dies"));
+    assert!(called(&cluster).starts_with("at risk: no failover if node 2 (b) dies"));
 }
 
 #[test]

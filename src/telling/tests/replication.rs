@@ -562,7 +562,7 @@ fn a_service_is_protected_while_one_standby_passes_its_gates() {
     assert_eq!(
         cluster.state.news().into_values().collect::<Vec<_>>(),
         [format!(
-            "app: not protected: {held}; see `quoratectl explain app`"
+            "app: users would not be moved in an outage; not protected: {held}; see `quoratectl explain app`"
         )]
     );
 

@@ -268,7 +268,7 @@ fn a_rollout_waits_for_unknown_guards_a_pause_and_a_freeze() {
     assert_eq!(waits(&cluster), "guard errors: no result yet");
     assert_eq!(
         cluster.state.news()[&Topic::Rollout("app".parse().unwrap())],
-        "app: the rollout to green waits: guard errors: no result yet; see `quoratectl rollout status app`"
+        "app: users stay where they are; the rollout to green waits: guard errors: no result yet; see `quoratectl rollout status app`"
     );
     look(&mut cluster, RuleOutcome::Pass);
     assert!(

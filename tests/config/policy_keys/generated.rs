@@ -1,4 +1,4 @@
-//! Generates the policy's part of the schema and of the reference. `QUORATE_BLESS=1` writes both files.
+//! Generates the policy's part of the schema, and its rows of the reference. `QUORATE_BLESS=1` writes the schema.
 
 use std::time::Duration;
 
@@ -11,35 +11,19 @@ use serde_json::json;
 use crate::config::{assert_golden, read};
 
 #[test]
-fn the_reference_is_that_of_the_table() {
-    let head = "## `policy`\n\n| key | value | default | meaning |\n|---|---|---|---|\n";
-    assert_generated(
-        "deploy/guide/service-file.md",
-        head,
-        reference_row,
-        "\n### ",
-    );
-}
-
-#[test]
 fn the_schema_is_that_of_the_table() {
     let head =
         "Every key has a default.\",\n      \"type\": \"object\",\n      \"properties\": {\n";
-    assert_generated(
-        "deploy/service.schema.json",
-        head,
-        schema_property,
-        "        \"cooldown\"",
-    );
-}
-
-/// Between `head` and `tail`, the file has an entry for each key.
-fn assert_generated(file: &str, head: &str, entry: fn(&PolicyKey) -> String, tail: &str) {
+    let (file, tail) = ("deploy/service.schema.json", "        \"cooldown\"");
     let text = read(file);
     let (before, rest) = text.split_once(head).unwrap();
     let (_, after) = rest.split_once(tail).unwrap();
-    let entries: String = POLICY_KEYS.iter().map(entry).collect();
+    let entries: String = POLICY_KEYS.iter().map(schema_property).collect();
     assert_golden(file, &format!("{before}{head}{entries}{tail}{after}"));
+}
+
+pub fn reference_rows() -> String {
+    POLICY_KEYS.iter().map(reference_row).collect()
 }
 
 fn reference_row(key: &PolicyKey) -> String {
@@ -160,13 +144,11 @@ fn range(values: Values) -> String {
 }
 
 fn meaning(key: &PolicyKey) -> String {
-    let needs = key.needs.iter().map(|need| match need {
-        Need::Records => r#"Refused with `mode = "answer"`"#,
-        Need::Table => "It needs a region with `dynamodb`",
-        Need::Gate => "It needs a `gate`, or a region with `dynamodb`",
-        Need::Version1(_) => {
-            "Any value but the default needs [cluster version](upgrades.md#the-cluster-version) 1"
-        }
+    let needs = key.needs.iter().filter_map(|need| match need {
+        Need::Records => Some(r#"Refused with `mode = "answer"`"#),
+        Need::Table => Some("It needs a region with `dynamodb`"),
+        Need::Gate => Some("It needs a `gate`, or a region with `dynamodb`"),
+        Need::Version1(_) => None,
     });
     join([key.meaning].into_iter().chain(needs), ". ")
 }

@@ -1,6 +1,6 @@
 //! The table of the policy's keys is complete, and each row reads what it shows.
 
-mod generated;
+pub mod generated;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -37,7 +37,7 @@ pub fn look(scene: &Scene<'_>, court: &mut Court) {
         });
 
         for (id, machine) in &scene.world.nodes {
-            if end.text.contains(&format!("node {id} is healthy again")) {
+            if end.text.contains(&format!("node {id} ")) && end.text.ends_with("is healthy again") {
                 let is_gone = machine.is_lost
                     && (!scene.seen.members.contains(id)
                         || scene.world.nodes_changed_at < scene.ago(1_000)

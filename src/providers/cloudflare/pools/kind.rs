@@ -34,6 +34,12 @@ fn policy(_: &PolicyOptions, records: &[Record]) -> Result<Vec<Grant>, String> {
     Ok(super::policy(records))
 }
 
+/// # Node file: `provider.NAME` of type `cloudflare-pools`
+///
+/// | key | value | default | meaning |
+/// |---|---|---|---|
+/// | `token_file`, `token_env`, `zone_ids`, `base_url` | | | as for [`cloudflare`](#providername-of-type-cloudflare) |
+/// | `pool_ids` | table of pools and their ids | found by name | `{ eu = "17b5962d775c646f3f9725cbc7a53df4" }` |
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let access = access(table, environment);
     let pool_ids = table

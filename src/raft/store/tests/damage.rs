@@ -72,7 +72,7 @@ fn is_refused(dir: &Path, file: &str, what: &str) -> bool {
             file: named, hint, ..
         }) => {
             assert!(named.ends_with(file), "{what}: {named:?}");
-            assert!(hint.contains("member replace"));
+            assert!(hint.contains("cluster replace"));
             true
         }
         Err(other) => panic!("{what}: {other}"),

@@ -195,7 +195,7 @@ fn repair_first(service: &ServiceName, dead_end: Option<&DeadEnd>) -> String {
         None => String::new(),
     };
     format!(
-        "{region} is down and cannot serve users, so {detour}repair {region} first (`quoratectl verdict get {service}`); after that, "
+        "{region} is down and cannot serve users, so {detour}repair {region} first (`quoratectl explain {service}`); after that, "
     )
 }
 

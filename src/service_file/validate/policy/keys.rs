@@ -1,6 +1,6 @@
 //! The table of the keys of `[policy]`. The reader, validation, the schema, the reference and replay's differences come from it.
 //!
-//! A new key is a field of [`Policy`] and a row here. `QUORATE_BLESS=1 cargo test --test suite config::policy_keys` then writes the
+//! A new key is a field of [`Policy`] and a row here. `QUORATE_BLESS=1 tests/run.sh config::policy_keys readme::generated` then writes the
 //! schema and the reference. Those tests fail while a field has no row that reads and shows it.
 
 use std::fmt::Debug;
@@ -34,7 +34,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         ),
         default: Fallback::Unset("probes keep their interval"),
         needs: &[],
-        meaning: "after a first failure, all sites [probe faster](timing.md#how-long-an-outage-must-last), and confirm the outage within this time. With 1 s and `fall = 3`, they probe every 500 ms. Refused with `fall = 1`",
+        meaning: "after a first failure, all sites [probe faster](switching.md#how-long-an-outage-must-last), and confirm the outage within this time. With 1 s and `fall = 3`, they probe every 500 ms. Refused with `fall = 1`",
         read: |reader, policy| policy.confirm = rules::confirm(reader, policy.fall),
         show: |service| duration_or(service.policy.confirm, "from the probes"),
     },
@@ -64,7 +64,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Duration(Duration::ZERO, Duration::from_mins(10)),
         default: Fallback::Duration(Duration::from_secs(15)),
         needs: &[],
-        meaning: "how long a region that came back must be up [before it takes over](timing.md#when-a-failover-waits)",
+        meaning: "how long a region that came back must be up [before it takes over](switching.md#flapping)",
         read: |reader, policy| policy.steady = reader.duration(),
         show: |service| human_duration(service.policy.steady),
     },
@@ -160,7 +160,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Duration(Duration::from_secs(1), DAY),
         default: Fallback::Duration(PUBLICATION_LIMIT),
         needs: &[Need::Records],
-        meaning: "how long the nameservers may take to answer a switch before the service is [stalled](operations.md#how-far-a-switch-is). A slow provider [raises the default](providers.md#what-to-expect-of-each-provider)",
+        meaning: "how long the nameservers may take to answer a switch before the service is [stalled](outage.md#it-has-switched-and-users-still-get-errors). A slow provider [raises the default](plan.md#how-long-a-failover-takes)",
         read: |reader, policy| policy.max_publication = reader.written_duration(),
         show: |service| human_duration(service.policy.publication_limit(None)),
     },
@@ -178,7 +178,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Words(&["alarm", "correct"]),
         default: Fallback::Word("alarm"),
         needs: &[Need::Records],
-        meaning: r#"`"alarm"` [follows or reports](operations.md#records-that-somebody-else-changes) a change made outside Quorate, and `"correct"` undoes it"#,
+        meaning: r#"`"alarm"` [follows or reports](switching.md#records-that-somebody-else-changes) a change made outside Quorate, and `"correct"` undoes it"#,
         read: |reader, policy| {
             policy.drift = reader.choice([DriftPolicy::Alarm, DriftPolicy::Correct])
         },
@@ -238,7 +238,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Action,
         default: Fallback::Unset("none"),
         needs: &[Need::Version1(|service| service.database_probe().is_some())],
-        meaning: "an action of the node files whose check asks a region's database. [A dead database](probes.md#a-dead-database) is then an outage of its region",
+        meaning: "an action of the node files whose check asks a region's database. [A dead database](databases.md#set-up-the-nodes-and-the-service) is then an outage of its region",
         // It is stored in the regions, see `validate/database_probe.rs`.
         read: |_, _| {},
         show: |service| list_or_none(service.database_probe()),
@@ -260,7 +260,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Windows,
         default: Fallback::EmptyList,
         needs: &[],
-        meaning: r#"[maintenance windows](timing.md#maintenance-windows) in UTC, in which nothing switches automatically: `"Sat 02:00-04:00"` or `"2026-12-24T22:00Z/PT4H"`"#,
+        meaning: r#"[maintenance windows](switching.md#maintenance-windows) in UTC, in which nothing switches automatically: `"Sat 02:00-04:00"` or `"2026-12-24T22:00Z/PT4H"`"#,
         read: |reader, policy| policy.windows = rules::windows(reader),
         show: |service| list_or_none(&service.policy.windows),
     },

@@ -27,10 +27,15 @@ impl FindingKind {
             30,
             End::OfCluster {
                 is_over: is_heard_or_gone,
-                words: |_, topic| format!("node {} is healthy again", topic.subject()),
+                words: |state, topic| format!("node {} is healthy again", node_of(state, topic)),
             },
         )),
-        ..Kind::new("node", Condition::Warning)
+        stake: Some("users depend on fewer nodes"),
+        ..Kind::new(
+            "node",
+            Condition::Warning,
+            "A node is silent, blind, stalled, behind or refused, or cannot write",
+        )
     });
 }
 
@@ -52,6 +57,13 @@ fn blind_nodes(state: &ClusterState) -> impl Iterator<Item = Finding> {
         })
 }
 
+fn node_of(state: &ClusterState, topic: &Topic) -> String {
+    match topic {
+        Topic::Node(node) | Topic::Certificate(node) => state.name_node(*node),
+        other => other.subject(),
+    }
+}
+
 fn is_heard_or_gone(state: &ClusterState, topic: &Topic) -> bool {
     let (Topic::Node(node) | Topic::Certificate(node)) = topic else {
         return true;
@@ -66,10 +78,17 @@ impl FindingKind {
             0,
             End::OfCluster {
                 is_over: is_heard_or_gone,
-                words: |_, topic| format!("node {} has a new certificate", topic.subject()),
+                words: |state, topic| {
+                    format!("node {} has a new certificate", node_of(state, topic))
+                },
             },
         )),
-        ..Kind::new("certificate", Condition::Warning)
+        stake: Some("users may soon depend on fewer nodes"),
+        ..Kind::new(
+            "certificate",
+            Condition::Warning,
+            "A node's certificate expires within 30 days",
+        )
     });
 
     /// The leader keeps it in the news until it knows better.
@@ -84,7 +103,11 @@ impl FindingKind {
                 },
             },
         )),
-        ..Kind::new("channel", Condition::Warning)
+        ..Kind::new(
+            "channel",
+            Condition::Warning,
+            "No node can send to a channel",
+        )
     });
 }
 
@@ -101,7 +124,11 @@ impl Finding {
 impl FindingKind {
     pub const FEW_SITES: Self = Self(&Kind {
         in_cluster: Some(|state| Vec::from_iter(few_sites(state))),
-        ..Kind::new("few-sites", Condition::AtRisk)
+        ..Kind::new(
+            "few-sites",
+            Condition::AtRisk,
+            "There are fewer than three sites",
+        )
     });
 }
 
@@ -131,7 +158,11 @@ impl FindingKind {
                 words: |state, _| state.version_outcome(),
             },
         )),
-        ..Kind::new("version", Condition::Fine)
+        ..Kind::new(
+            "version",
+            Condition::Fine,
+            "The cluster takes the rules of a new release soon",
+        )
     });
 }
 
@@ -150,6 +181,14 @@ impl ClusterState {
             }
             _ => None,
         })
+    }
+
+    /// Such as `3 (rome)`: people know their machines by their sites.
+    pub(crate) fn name_node(&self, node: NodeId) -> String {
+        match self.voters().get(&node) {
+            Some(site) => format!("{node} ({site})"),
+            None => node.to_string(),
+        }
     }
 
     pub(crate) fn all_nodes_see(&self) -> bool {

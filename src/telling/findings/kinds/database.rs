@@ -32,7 +32,11 @@ impl FindingKind {
                 words: word_writes,
             },
         )),
-        ..Kind::new("no-writes", Condition::NoWrites)
+        ..Kind::new(
+            "no-writes",
+            Condition::NoWrites,
+            "No test commit of a database has succeeded for 10 s",
+        )
     });
 }
 
@@ -61,7 +65,12 @@ impl FindingKind {
                 words: |_| "the watchdogs are healthy again".to_owned(),
             },
         )),
-        ..Kind::new("watchdog", Condition::Warning)
+        stake: Some("users may soon be unable to write"),
+        ..Kind::new(
+            "watchdog",
+            Condition::Warning,
+            "A watchdog is silent or faulty, or its standbys would not vouch for it",
+        )
     });
 }
 
@@ -91,7 +100,12 @@ impl FindingKind {
             0,
             End::AtOnce("no watchdog's certificate expires soon any more"),
         )),
-        ..Kind::new("watchdog-certificate", Condition::Warning)
+        stake: Some("users may soon be unable to write"),
+        ..Kind::new(
+            "watchdog-certificate",
+            Condition::Warning,
+            "A watchdog's certificate expires within 30 days",
+        )
     });
 }
 
@@ -106,7 +120,11 @@ fn expiring_watchdogs(survey: &Survey<'_>) -> Option<Finding> {
 impl FindingKind {
     pub const NO_PLANNED_SWITCH: Self = Self(&Kind {
         in_service: Some(no_planned_switch),
-        ..Kind::new("no-planned-switch", Condition::Warning)
+        ..Kind::new(
+            "no-planned-switch",
+            Condition::Warning,
+            "A failover would work, but a check would hold a planned switch",
+        )
     });
 }
 

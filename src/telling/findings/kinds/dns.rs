@@ -34,7 +34,11 @@ impl FindingKind {
             )
             .alarm()
         }),
-        ..Kind::new("wrong-answer", Condition::WrongAnswer)
+        ..Kind::new(
+            "wrong-answer",
+            Condition::WrongAnswer,
+            "A watched name gets a wrong answer, or none",
+        )
     });
 }
 
@@ -66,7 +70,12 @@ impl FindingKind {
                 },
             )
         }),
-        ..Kind::new("silent-nameserver", Condition::Warning)
+        stake: Some("users may wait longer for DNS"),
+        ..Kind::new(
+            "silent-nameserver",
+            Condition::Warning,
+            "One nameserver of a watched name fails",
+        )
     });
 }
 
@@ -111,7 +120,11 @@ fn word_end(notice: &OpenNotice<'_>, mended: &str) -> String {
 impl FindingKind {
     pub const DNS_UNWATCHED: Self = Self(&Kind {
         in_service: Some(unwatched),
-        ..Kind::new("dns-unwatched", Condition::Unwatched)
+        ..Kind::new(
+            "dns-unwatched",
+            Condition::Unwatched,
+            "A service has neither records nor `[dns]`",
+        )
     });
 }
 

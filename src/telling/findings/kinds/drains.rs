@@ -37,7 +37,11 @@ impl FindingKind {
                 words: word_stop_over,
             },
         )),
-        ..Kind::new("stopped-early", Condition::DeadServer)
+        ..Kind::new(
+            "stopped-early",
+            Condition::DeadServer,
+            "A drained region or server stopped before the TTL had expired",
+        )
     });
 }
 
@@ -87,11 +91,15 @@ fn word_stop_over(notice: &OpenNotice<'_>, region: &RegionName) -> String {
 }
 
 impl FindingKind {
-    /// A drained region has traffic.
     pub const DRAIN_UNFINISHED: Self = Self(&Kind {
         in_region: Some(|survey, region| Vec::from_iter(unfinished_drain(survey, &region.name))),
         notice: Some(NoticeRules::new(DRAIN_TOPIC, 300, End::Plain)),
-        ..Kind::new("drain-unfinished", Condition::Warning)
+        stake: Some("users have not left yet"),
+        ..Kind::new(
+            "drain-unfinished",
+            Condition::Warning,
+            "A drained region or server still has traffic",
+        )
     });
 }
 
@@ -117,7 +125,11 @@ fn unfinished_drain(survey: &Survey<'_>, region: &RegionName) -> Option<Finding>
 impl FindingKind {
     pub const STANDBY_DRAINED: Self = Self(&Kind {
         in_service: Some(standby_drained),
-        ..Kind::new("standby-drained", Condition::AtRisk)
+        ..Kind::new(
+            "standby-drained",
+            Condition::AtRisk,
+            "Only a drained region could take over",
+        )
     });
 }
 
@@ -155,7 +167,11 @@ impl FindingKind {
                 words: word_undrained,
             },
         )),
-        ..Kind::new("drain", Condition::Fine)
+        ..Kind::new(
+            "drain",
+            Condition::Fine,
+            "Somebody has drained a region or a server",
+        )
     });
 }
 

@@ -28,7 +28,12 @@ impl FindingKind {
                 words: |_, region| format!("the old primary in {region} takes no writes any more"),
             },
         )),
-        ..Kind::new("unfenced", Condition::Unfenced)
+        stake: Some("users may write to two primaries"),
+        ..Kind::new(
+            "unfenced",
+            Condition::Unfenced,
+            "An old primary could not be stopped",
+        )
     });
 }
 
@@ -70,7 +75,12 @@ impl FindingKind {
                 },
             },
         )),
-        ..Kind::new("fenced", Condition::Unprotected)
+        stake: Some("users have one region less"),
+        ..Kind::new(
+            "fenced",
+            Condition::Unprotected,
+            "An old primary is no replica yet",
+        )
     });
 }
 

@@ -38,7 +38,11 @@ impl FindingKind {
             )
             .alarm(),
         ),
-        ..Kind::new("overload", Condition::Overload)
+        ..Kind::new(
+            "overload",
+            Condition::Overload,
+            "Regions or servers fail one after another as they get traffic",
+        )
     });
 }
 
@@ -49,7 +53,6 @@ fn overload(survey: &Survey<'_>) -> Option<Finding> {
 }
 
 impl FindingKind {
-    /// A rule keeps traffic on a region or a server that is dead, or that fails more often than `fall` allows.
     pub const BLOCKED: Self = Self(&Kind {
         in_service: Some(blocked),
         notice: Some(
@@ -63,7 +66,11 @@ impl FindingKind {
             )
             .alarm(),
         ),
-        ..Kind::new("blocked", Condition::Down)
+        ..Kind::new(
+            "blocked",
+            Condition::Down,
+            "A rule keeps traffic on a region or a server that is dead, or fails more often than `fall` allows",
+        )
     });
 }
 
@@ -89,7 +96,7 @@ fn blocked(survey: &Survey<'_>) -> Option<Finding> {
         return Some(
             finding
                 .because(cause)
-                .with_command(survey.advice(Advice::Verdict)),
+                .with_command(survey.advice(Advice::Explain)),
         );
     }
     let finding = match service.dead_active_region() {
@@ -202,7 +209,8 @@ impl FindingKind {
                 words: word_region_up,
             },
         )),
-        ..Kind::new("region-down", Condition::Warning)
+        stake: Some("users have one region less"),
+        ..Kind::new("region-down", Condition::Warning, "A region is down")
     });
 }
 
@@ -278,7 +286,11 @@ impl FindingKind {
             )
             .alarm(),
         ),
-        ..Kind::new("dead-server", Condition::DeadServer)
+        ..Kind::new(
+            "dead-server",
+            Condition::DeadServer,
+            "A nameserver still answers a dead server",
+        )
     });
 }
 

@@ -28,7 +28,11 @@ pub(super) const WARNING_TOPIC: NoticeTopic = NoticeTopic::new("warning", Urgenc
 impl FindingKind {
     pub const NO_VERDICT: Self = Self(&Kind {
         in_service: Some(no_verdict),
-        ..Kind::new("no-verdict", Condition::Unknown)
+        ..Kind::new(
+            "no-verdict",
+            Condition::Unknown,
+            "No region is active, or too few sites agree on its health",
+        )
     });
 }
 
@@ -45,13 +49,17 @@ fn no_verdict(survey: &Survey<'_>) -> Option<Finding> {
         "",
         format!("too few sites agree on {region}"),
     );
-    Some(finding.with_command(survey.advice(Advice::Verdict)))
+    Some(finding.with_command(survey.advice(Advice::Explain)))
 }
 
 impl FindingKind {
     pub const SERVERS_OUT: Self = Self(&Kind {
         in_region: Some(|survey, region| survey.weigh(region, servers_out(survey, &region.name))),
-        ..Kind::new("servers-out", Condition::Warning)
+        ..Kind::new(
+            "servers-out",
+            Condition::Warning,
+            "Some of a region's servers are out of DNS",
+        )
     });
 }
 
@@ -80,7 +88,12 @@ impl FindingKind {
                 words: |_, region| format!("region {region} is not degraded any more"),
             },
         )),
-        ..Kind::new("degraded", Condition::Warning)
+        stake: Some("users may get errors or slow answers"),
+        ..Kind::new(
+            "degraded",
+            Condition::Warning,
+            "A region often fails or is slow",
+        )
     });
 }
 
@@ -124,7 +137,12 @@ impl FindingKind {
                 },
             )
         }),
-        ..Kind::new("warning", Condition::Warning)
+        stake: Some("users may be affected later"),
+        ..Kind::new(
+            "warning",
+            Condition::Warning,
+            "A probe passes with a warning",
+        )
     });
 }
 

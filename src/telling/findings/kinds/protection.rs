@@ -33,7 +33,11 @@ impl FindingKind {
             0,
             End::AtOnce("automatic switches are allowed again"),
         )),
-        ..Kind::new("frozen", Condition::Unprotected)
+        ..Kind::new(
+            "frozen",
+            Condition::Unprotected,
+            "Somebody has stopped automatic switches",
+        )
     });
 }
 
@@ -71,7 +75,12 @@ impl FindingKind {
                 words: word_failover_works,
             },
         )),
-        ..Kind::new("not-protected", Condition::Unprotected)
+        stake: Some("users would not be moved in an outage"),
+        ..Kind::new(
+            "not-protected",
+            Condition::Unprotected,
+            "Traffic would not move if the active region died now",
+        )
     });
 }
 
@@ -190,7 +199,12 @@ impl FindingKind {
                 words: word_protected,
             },
         )),
-        ..Kind::new("at-risk", Condition::AtRisk)
+        stake: Some("users depend on a single node"),
+        ..Kind::new(
+            "at-risk",
+            Condition::AtRisk,
+            "Failover would not survive the loss of one more node",
+        )
     });
 }
 
@@ -243,7 +257,11 @@ fn word_protected(OpenNotice { state, service, .. }: &OpenNotice<'_>) -> String 
 impl FindingKind {
     pub const OBSERVED: Self = Self(&Kind {
         in_service: Some(observed),
-        ..Kind::new("observed", Condition::Observed)
+        ..Kind::new(
+            "observed",
+            Condition::Observed,
+            "Quorate only observes the service",
+        )
     });
 }
 

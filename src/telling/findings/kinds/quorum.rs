@@ -6,9 +6,15 @@ use crate::findings::kind::{FindingKind, Kind};
 pub(super) const KINDS: &[FindingKind] = &[FindingKind::RETIRED, FindingKind::NO_LEADER];
 
 impl FindingKind {
-    /// The cluster goes on without the node that answers.
-    pub const RETIRED: Self = Self(&Kind::new("retired", Condition::Failing));
+    pub const RETIRED: Self = Self(&Kind::new(
+        "retired",
+        Condition::Failing,
+        "The cluster goes on without the node that answers",
+    ));
 
-    /// Nothing can be logged then, so each node sends its own notice.
-    pub const NO_LEADER: Self = Self(&Kind::new("no-leader", Condition::Failing));
+    pub const NO_LEADER: Self = Self(&Kind::new(
+        "no-leader",
+        Condition::Failing,
+        "The node that answers has no quorum. Each node then sends its own alert, after a minute",
+    ));
 }

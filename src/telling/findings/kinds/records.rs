@@ -37,7 +37,12 @@ impl FindingKind {
             )
             .alarm(),
         ),
-        ..Kind::new("stuck", Condition::Stuck)
+        stake: Some("users may not follow a switch"),
+        ..Kind::new(
+            "stuck",
+            Condition::Stuck,
+            "A record cannot be read or written, a nameserver is late, or a step needs a person",
+        )
     });
 }
 
@@ -97,7 +102,12 @@ impl FindingKind {
                 words: word_in_sync,
             },
         )),
-        ..Kind::new("drift", Condition::Stuck)
+        stake: Some("users may get other addresses than Quorate chose"),
+        ..Kind::new(
+            "drift",
+            Condition::Stuck,
+            "A record was changed outside Quorate",
+        )
     });
 }
 
@@ -124,7 +134,6 @@ fn word_in_sync(notice: &OpenNotice<'_>) -> String {
 }
 
 impl FindingKind {
-    /// A TTL came back higher than it was written.
     pub const HIGH_TTL: Self = Self(&Kind {
         in_service: Some(high_ttl),
         notice: Some(NoticeRules::new(
@@ -132,7 +141,11 @@ impl FindingKind {
             10,
             End::AtOnce("Quorate no longer sees a higher TTL than it wrote"),
         )),
-        ..Kind::new("high-ttl", Condition::Warning)
+        ..Kind::new(
+            "high-ttl",
+            Condition::Warning,
+            "DNS has a higher TTL than Quorate wrote",
+        )
     });
 }
 

@@ -24,7 +24,12 @@ impl FindingKind {
                 words: |_| "the rollout does not wait any more".to_owned(),
             },
         )),
-        ..Kind::new("rollout", Condition::Warning)
+        stake: Some("users stay where they are"),
+        ..Kind::new(
+            "rollout",
+            Condition::Warning,
+            "A rollout's next step is overdue",
+        )
     });
 }
 

@@ -40,7 +40,7 @@ impl FindingKind {
                 words: word_delivered,
             },
         )),
-        ..Kind::new("switch", Condition::Switching)
+        ..Kind::new("switch", Condition::Switching, "Traffic is moving")
     });
 }
 
@@ -226,7 +226,11 @@ fn outage_of(service: &ServiceState, switch: &Switch, observed: LogTime, ttl: u3
 impl FindingKind {
     pub const FLAPPING: Self = Self(&Kind {
         in_service: Some(flapping),
-        ..Kind::new("flapping", Condition::Warning)
+        ..Kind::new(
+            "flapping",
+            Condition::Warning,
+            "Regions or servers keep leaving and returning",
+        )
     });
 }
 
@@ -252,7 +256,11 @@ fn flapping(survey: &Survey<'_>) -> Option<Finding> {
 impl FindingKind {
     pub const MOVED: Self = Self(&Kind {
         in_service: Some(moved),
-        ..Kind::new("moved", Condition::Moved)
+        ..Kind::new(
+            "moved",
+            Condition::Moved,
+            "No nameserver answers the service's first region",
+        )
     });
 }
 

@@ -55,9 +55,9 @@ fn outage_and_way_back(count: usize) {
         &mut world,
         &[
             &format!(
-                "⚠ region west is down for {count} services…ALL regions are down: app-0, app-1;…not answer that yet: app-2, app-3;…DNS answers east: app-10,…not protected…timeout"
+                "⚠ users of 4 services get errors; region west is down for {count} services…ALL regions are down: app-0, app-1;…not answer that yet: app-2, app-3;…DNS answers east: app-10,…not protected…timeout"
             ),
-            "⚠ failover blocked: app-0, app-1; records stuck: app-2, app-3;…REFUSED",
+            "⚠ users of 4 services get errors; failover blocked: app-0, app-1; records stuck: app-2, app-3;…REFUSED",
             "✔ the outage of region west is over…users were affected…✔ \"failover blocked\" is over",
             "✔ switch to west (failback), and DNS answers it",
         ],
@@ -97,13 +97,16 @@ fn one_service_among_many_is_reported_at_once_in_its_own_words() {
     expect_posts(
         &mut world,
         &[
-            "⚠ app-0: region west is down (3 of 3 sites report it down): timeout; see `quoratectl verdict get app-0`\n⚠ failover app-0: west -> east",
+            "⚠ app-0: users are sent to a dead region; region west is down (3 of 3 sites report it down): timeout; see `quoratectl explain app-0`\n⚠ failover app-0: west -> east",
         ],
     );
     world.run(40);
     expect_posts(
         &mut world,
-        &["✔ app-0: DNS answers east", "⚠ app-0: not protected"],
+        &[
+            "✔ app-0: DNS answers east",
+            "⚠ app-0: users would not be moved in an outage; not protected",
+        ],
     );
 }
 
@@ -115,7 +118,7 @@ fn the_first_service_waits_for_one_whose_probes_fail_too() {
     expect_posts(
         &mut world,
         &[
-            "⚠ region east is down for 2 services; only a standby, traffic stays in west: app-0, app-1; not protected",
+            "⚠ users have one region less; region east is down for 2 services; only a standby, traffic stays in west: app-0, app-1; not protected",
         ],
     );
     world.revive("east", 0..2);
@@ -129,7 +132,13 @@ fn the_only_stuck_service_of_an_outage_has_its_own_alarm_on_time() {
     world.unwritable.insert(name(0));
     world.kill("west", 0..6);
     world.run(16);
-    expect_posts(&mut world, &["⚠ region west is down", "⚠ app-0: REFUSED"]);
+    expect_posts(
+        &mut world,
+        &[
+            "⚠ users …; region west is down",
+            "⚠ app-0: users are sent to a dead region; REFUSED",
+        ],
+    );
 }
 
 #[test]
@@ -141,8 +150,8 @@ fn two_regions_are_two_incidents_and_one_alarm() {
     expect_posts(
         &mut world,
         &[
-            "⚠ region east is down…⚠ region west is down…ALL regions",
-            "⚠ failover blocked",
+            "⚠ users of 6 services get errors; region east is down…; region west is down…ALL regions",
+            "⚠ users …; failover blocked",
         ],
     );
     world.elect(5);
@@ -161,7 +170,11 @@ fn a_region_that_flaps_is_resolved_when_it_stays_up() {
     }
     expect_posts(
         &mut world,
-        &["⚠ region west", "✔ the outage", "⚠ …again and again"],
+        &[
+            "⚠ users …; region west",
+            "✔ the outage",
+            "⚠ …again and again",
+        ],
     );
     world.skip(300);
     expect_posts(&mut world, &["✔ the outage"]);
@@ -181,7 +194,7 @@ fn a_service_that_fails_later_or_stays_down_is_an_update() {
         &[
             "down for 19 services",
             "down for 20 services…east: app-19,",
-            "⚠ region west is down for 1 service;…east: app-0;…up again",
+            "⚠ users …; region west is down for 1 service;…east: app-0;…up again",
         ],
     );
 }
@@ -198,7 +211,7 @@ fn services_that_stay_unprotected_after_the_outage_are_reported() {
     let posts = world.posts().concat();
     let (_, aftermath) = posts.split_once("✔ the outage").expect(&posts);
     assert!(
-        aftermath.contains("⚠ not protected: app-0, app-1"),
+        aftermath.contains("⚠ users would not be moved in an outage; not protected: app-0, app-1"),
         "{posts}"
     );
 }
@@ -232,8 +245,8 @@ fn the_end_of_an_alarm_shares_a_post_with_the_switches_that_it_held() {
     expect_posts(
         &mut world,
         &[
-            "⚠ region west",
-            "⚠ records stuck",
+            "⚠ users …; region west",
+            "⚠ users …; records stuck",
             "DNS answers east…✔ \"records stuck",
         ],
     );
@@ -249,7 +262,7 @@ fn one_of_three_active_regions_leaves_and_joins() {
     expect_posts(
         &mut world,
         &[
-            "⚠ region east is down for 4 services; switched, and DNS answers west + north…not protected",
+            "⚠ users …; region east is down for 4 services; switched, and DNS answers west + north…not protected",
             "✔ the outage of region east…affected for up to 1 m 6 s",
             "✔ switch to west + east + north (join)",
         ],
@@ -275,9 +288,9 @@ fn a_dead_region_that_min_active_keeps_is_an_alarm_and_affects_users() {
     expect_posts(
         &mut world,
         &[
-            "⚠ region east",
-            "⚠ region north…STILL there, held by the rule `min-active`",
-            "⚠ failover blocked",
+            "⚠ users …; region east",
+            "⚠ users …; region north…STILL there, held by the rule `min-active`",
+            "⚠ users …; failover blocked",
         ],
     );
     assert_eq!(world.affected(2), 100);
