@@ -2,6 +2,7 @@
 
 use quorate_rules::{RegionName, Sabotage, Topic};
 
+use crate::findings::finding::Finding;
 use crate::findings::kind::{End, FindingKind, OpenNotice};
 use crate::findings::topic::TopicMeaning;
 use crate::state::ClusterState;
@@ -44,9 +45,15 @@ impl ClusterState {
             },
             _ => has_ended(topic),
         };
-        match topic.service() {
-            Some(name) => format!("{name}: {text}"),
-            None => text,
+        // The end of one problem is no all-clear.
+        let findings = notice.map(|it| self.findings(it.service));
+        match (
+            topic.service(),
+            findings.iter().flatten().find_map(Finding::harm),
+        ) {
+            (Some(name), Some(harm)) => format!("{name}: {text}; but {harm}"),
+            (Some(name), None) => format!("{name}: {text}"),
+            (None, _) => text,
         }
     }
 

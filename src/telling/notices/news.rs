@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_rules::Topic;
 
 use crate::findings::finding::Finding;
+use crate::findings::kinds::records::word_failed_call;
 use crate::findings::kinds::switches::is_way_back;
 use crate::state::ClusterState;
 
@@ -45,6 +46,7 @@ impl ClusterState {
                 if let Some(topic) = &finding.topic {
                     let text = self
                         .word_block(finding, &findings)
+                        .or_else(|| word_failed_call(finding, service))
                         .unwrap_or_else(|| finding.sentence());
                     let text = finding.alert(text, &findings);
                     add(topic, finding.is_planned, format!("{name}: {text}"));

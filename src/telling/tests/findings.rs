@@ -63,8 +63,15 @@ fn an_alert_about_a_record_begins_with_the_harm_that_users_suffer() {
     world.run(20);
     let news = world.state.news();
     let text = &news[&quorate_rules::Topic::Stuck(name(0))];
+    let harm = "users are sent to a dead region";
+    let beginning = format!("app-0: {harm}; a record cannot be read or written: REFUSED");
+    assert!(text.starts_with(&beginning), "{text}");
+
+    let end = world
+        .state
+        .resolved_text(&quorate_rules::Topic::Frozen(Some(name(0))));
     assert!(
-        text.starts_with("app-0: users are sent to a dead region; "),
-        "{text}"
+        end.ends_with(&format!("allowed again; but {harm}")),
+        "{end}"
     );
 }

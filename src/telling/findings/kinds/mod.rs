@@ -13,7 +13,7 @@ mod outage;
 mod probes;
 mod protection;
 mod quorum;
-mod records;
+pub(crate) mod records;
 mod rollout;
 pub(crate) mod switches;
 

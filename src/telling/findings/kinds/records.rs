@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_rules::{Phase, StepHold, Topic, human_duration};
+use quorate_rules::{Phase, ServiceState, StepHold, Topic, human_duration};
 
 use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
@@ -63,6 +63,12 @@ fn stuck(survey: &Survey<'_>) -> Option<Finding> {
     } else {
         finding.with_command(survey.advice(Advice::SwitchShow))
     })
+}
+
+/// A provider's error alone does not say what has failed.
+pub(crate) fn word_failed_call(finding: &Finding, service: &ServiceState) -> Option<String> {
+    let is_about_call = finding.kind == FindingKind::STUCK && finding.text == service.error()?;
+    is_about_call.then(|| format!("a record cannot be read or written: {}", finding.sentence()))
 }
 
 /// The confirmation of a restore forgets what was known of the records. That mends nothing.

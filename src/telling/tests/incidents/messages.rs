@@ -136,7 +136,7 @@ fn the_only_stuck_service_of_an_outage_has_its_own_alarm_on_time() {
         &mut world,
         &[
             "⚠ users …; region west is down",
-            "⚠ app-0: users are sent to a dead region; REFUSED",
+            "⚠ app-0: users are sent to a dead region; a record cannot be read or written: REFUSED",
         ],
     );
 }
