@@ -97,11 +97,10 @@ async fn a_leader_that_dies_before_it_tells_anybody_loses_and_repeats_nothing() 
         "MEASURED leader killed before it said a word: the notice came after {} ms",
         killed.elapsed().as_millis()
     );
+    // What users suffer depends on whether DNS had followed when the notice was written.
+    let text = down["text"].as_str().unwrap();
     assert!(
-        down["text"]
-            .as_str()
-            .unwrap()
-            .starts_with("app: users are sent to a dead region; region west is down"),
+        text.starts_with("app: users ") && text.contains("; region west is down"),
         "{down}"
     );
     assert!(
