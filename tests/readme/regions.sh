@@ -12,6 +12,8 @@ tool systemctl <<'END'
 #!/bin/bash
 set -euo pipefail
 case "$*" in
+    # As in Debian's unit, a start cannot fail. A watchdog may stop the server at once, to make it a replica.
+    'start postgresql') pg_ctlcluster --skip-systemctl-redirect 15 main start || true ;;
     *' postgresql') pg_ctlcluster --skip-systemctl-redirect 15 main "$1" ;;
     'enable --now quorate-watchdog')
         unit=/usr/lib/systemd/system/quorate-watchdog.service

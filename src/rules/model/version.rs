@@ -124,6 +124,11 @@ impl Version {
         self >= Self::V2
     }
 
+    /// Whether a node's failures count only until it was last heard.
+    pub(crate) fn ends_failures_with_sight(self) -> bool {
+        self >= Self::V2
+    }
+
     /// Whether the reports that have expired since the last entry cease to count before an action, and not only after it.
     pub(crate) fn expires_before_acting(self) -> bool {
         self >= Self::V2

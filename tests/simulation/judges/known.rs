@@ -37,7 +37,22 @@ pub const KNOWN_FAULTS: &[KnownFault] = &[
         checks: &["incidents/affected"],
         signature: |_, case| case.is_some_and(has_hidden_publication),
     },
+    KnownFault {
+        name: "a-repair-is-not-seen",
+        checks: &["notices/ends"],
+        signature: |scene, _| has_unread_edit(scene),
+    },
 ];
+
+/// Whether somebody has edited a record at a provider whose API has been away since.
+fn has_unread_edit(scene: &Scene<'_>) -> bool {
+    let mut records = scene.world.records.0.iter();
+    records.any(|((_, provider), record)| {
+        let is_away = |fault: &Fault| fault.broken_api() == Some(*provider);
+        let mut edits = record.edits();
+        edits.any(|edit| scene.world.faults.lasted(edit.at..scene.now, is_away))
+    })
+}
 
 /// Whether a record had a higher TTL that is not in the backup, and was gone before the restore.
 fn has_lost_ttl(case: &Case<'_>) -> bool {

@@ -37,8 +37,9 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
                 .collect(),
             decision.after.servers - decision.before.servers,
         ),
+        // The first decision after an adoption also leaves out what was drained before.
         "join" | "addresses" => (
-            decision.before.servers - decision.after.servers,
+            decision.before.servers - decision.after.servers - case.poll.drained_servers,
             decision.after.servers - decision.before.servers,
         ),
         _ => return,

@@ -308,7 +308,11 @@ impl TargetReports<'_> {
                 .get(&streak.node)
                 .map_or(0, |witness| witness.heard),
         };
-        let noticed = streak.began.saturating_add(self.times.result);
+        let mut noticed = streak.began.saturating_add(self.times.result);
+        // That is the time of the region's slowest probe, which can reach far beyond the node's last word.
+        if self.version.ends_failures_with_sight() {
+            noticed = noticed.min(heard.max(streak.began.saturating_add(1)));
+        }
         streak.began..heard.saturating_sub(self.times.rise).max(noticed)
     }
 
