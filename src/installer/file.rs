@@ -74,7 +74,7 @@ impl ClusterFile {
         })
     }
 
-    fn parse(text: &str, directory: &Path) -> Result<Self, Problems> {
+    pub fn parse(text: &str, directory: &Path) -> Result<Self, Problems> {
         let document = Document::parse(text, Some("provider"))?;
         let all = Settings::parse(text)?;
         let (name, mut machines, [jobs, watchdogs]) = document.read(|file| {

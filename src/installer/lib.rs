@@ -13,6 +13,9 @@ mod create;
 mod destroy;
 mod export;
 mod file;
+#[cfg(feature = "testing")]
+#[path = "../../tests/fuzz/targets/cluster_file.rs"]
+pub mod fuzz;
 mod host;
 mod http_port;
 mod inventory;

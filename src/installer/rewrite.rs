@@ -52,7 +52,12 @@ pub(super) fn follow_replacement(
 }
 
 /// `None` if the file is written in a way that this cannot change.
-fn with_machine(text: &str, settings: &Settings, old: &str, new: &Node) -> Option<String> {
+pub(super) fn with_machine(
+    text: &str,
+    settings: &Settings,
+    old: &str,
+    new: &Node,
+) -> Option<String> {
     let site = new.site.as_str();
     let quoted = |text: &str| Value::from(text).to_string();
     let is_implied = new.ssh.rsplit('@').next().map(with_port).as_ref() == Some(&new.address);

@@ -4,7 +4,7 @@
 //! worker. Inputs are mutations of valid ones and of those in `tests/fixtures/fuzz/<decoder>`. A failing input is saved to a
 //! file, and the test prints the command that runs it again.
 //!
-//! `FUZZ_SECONDS` is the time for all decoders together, `FUZZ_SEED` selects other mutations, and `FUZZ_TARGET` a single
+//! `FUZZ_SECONDS` is the time for all decoders together, `FUZZ_SEED` repeats the mutations of a run, and `FUZZ_TARGET` a single
 //! decoder. `coverage.sh` uses libFuzzer instead.
 
 mod bounds;
@@ -45,9 +45,11 @@ fn every_decoder_survives() {
         .min(names.len());
     let all = Duration::from_secs(number("FUZZ_SECONDS").unwrap_or(SECONDS));
     let each = all * u32::try_from(workers).unwrap() / u32::try_from(names.len()).unwrap();
+    let seed = number("FUZZ_SEED").unwrap_or_else(|| rand::random::<u32>().into());
+    println!("TABLE: {} decoders, FUZZ_SEED={seed}", names.len());
     let plan = Plan {
         each,
-        seed: number("FUZZ_SEED").unwrap_or(1),
+        seed,
         patience: parent::PATIENCE,
     };
     let (queue, rows) = (Mutex::new(names.into_iter()), Mutex::new(Vec::new()));

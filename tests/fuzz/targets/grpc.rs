@@ -5,11 +5,11 @@
 use prost::Message;
 use tonic::{Code, Status};
 
-use super::{admin, audit, errors, parse};
+use super::{admin, audit, briefing, errors, parse};
 use crate::convert;
 use quorate_base::fuzz::{Target, split_kind, with_kind};
 use quorate_proto::v1;
-use quorate_rules::{Epoch, RegionName, Rule, ServiceName, ServiceState};
+use quorate_rules::{Epoch, RegionName, Rule, ServiceName, ServiceState, WatchdogId};
 use quorate_telling::ClusterState;
 
 pub const TARGETS: &[Target] = &[
@@ -78,6 +78,18 @@ fn request(input: &[u8]) {
             let (state, _) = quorate_service_file::samples::sample_state();
             let _ = refused(audit::page(&state.into(), &request));
         }
+        5 => {
+            let id = WatchdogId {
+                region: "eu".parse().expect("a name"),
+                name: "db".parse().expect("a name"),
+            };
+            if let Ok(report) = Message::decode(bytes)
+                && let Some(report) = refused(briefing::read_report(id, report))
+            {
+                let address = report.address.unwrap_or_default();
+                assert!(!address.contains(char::is_control));
+            }
+        }
         _ => {
             let Ok(v1::ListServicesRequest { consistency }) = Message::decode(bytes) else {
                 return;
@@ -132,6 +144,17 @@ fn requests() -> Vec<Vec<u8>> {
         with_kind(
             4,
             v1::ListServicesRequest { consistency: 2 }.encode_to_vec(),
+        ),
+        with_kind(
+            5,
+            v1::WatchdogReport {
+                address: Some("db.example.net:7703".to_owned()),
+                commit_epoch: Some(2),
+                commit_age_ms: u64::MAX,
+                fault: Some("the agent has ended".to_owned()),
+                ..Default::default()
+            }
+            .encode_to_vec(),
         ),
     ]
 }

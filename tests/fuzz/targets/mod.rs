@@ -12,6 +12,7 @@ use quorate_telling::ClusterState;
 mod recording;
 mod state;
 mod texts;
+mod watchdog;
 
 pub use quorate_base::fuzz::Target;
 
@@ -40,6 +41,8 @@ pub fn targets() -> Vec<Target> {
         ACROSS_CRATES,
         state::TARGETS,
         texts::TARGETS,
+        watchdog::TARGETS,
+        quorate_installer::fuzz::TARGETS,
         quorate_providers::fuzz::TARGETS,
         quorate_providers::ovh::fuzz::TARGETS,
         quorate_providers::ovh::fuzz::BALANCER_TARGETS,
