@@ -230,6 +230,11 @@
 (defn unexcused "How much of [from to] lies outside these merged spans." [excuses from to]
   (- to from (overlap excuses from to)))
 
+(defn excused-percent "For how much of the time until `to` the services had no deadline." [history to]
+  (let [services (keys (services history))]
+    (quot (* 100 (reduce + (map #(overlap (excused history %) 0 to) services)))
+          (max 1 (* to (count services))))))
+
 (defn common "The spans that lie in one of these and in one of those." [these those]
   (for [[a b] these, [c d] those :when (< (max a c) (min b d))]
     [(max a c) (min b d)]))

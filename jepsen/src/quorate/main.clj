@@ -3,7 +3,8 @@
   (:require [clojure.edn :as edn]
             [clojure.java.io :as io]
             [clojure.string :as string]
-            [quorate.checkers :as checkers]))
+            [quorate.checkers :as checkers]
+            [quorate.history :as h]))
 
 (defn read-history
   "A file with one operation after the other, or with one vector of them."
@@ -30,6 +31,8 @@
         (println (str "    " invariant ": " why)))
       (when (> (count violations) shown)
         (println (str "  and " (- (count violations) shown) " more"))))
+    (when (empty? missing)
+      (println "EXCUSED:" (h/excused-percent history (h/end history)) "% of the time"))
     (doseq [part missing] (println (str "  This history cannot be judged: " part)))
     (concat (checkers/violations verdicts) missing)))
 

@@ -67,6 +67,8 @@
         (with-open [out (io/writer (store/path! test "quorate.edn"))]
           (binding [*out* out] (run! prn joined)))
         (println "RESULT:" (summary/sentence test results))
+        (when-not (:sabotage test)
+          (println "EXCUSED:" (get-in results [:summary :excused-percent]) "% of the time"))
         (if-let [expected (:must-fail test)]
           (assoc results :valid? (boolean (some #(str/includes? (:why %) (:must-say test)) (:violations (get results expected)))))
           results)))))

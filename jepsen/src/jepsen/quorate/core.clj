@@ -31,8 +31,7 @@
     :control                        a :rule to break, the :checker that must object with certain :words, and the :nemeses and :troubles
     :before-cluster, :after-service, :node-tables
                                     its share of the set-up
-    :stop-host                      with this, each region has a host
-    :needs-version-1?               it cannot begin with the programs of 0.2.0"
+    :stop-host                      with this, each region has a host"
   {"register" register/workload "failover" failover/workload "sets" sets/workload "lease" lease/workload "database" database/workload})
 
 (defn- names "The names in a list with commas." [list]
@@ -54,13 +53,12 @@
     (assoc opts :sites sites :hosts hosts :nodes machines :concurrency (count machines)
            :addresses (when netns? (zipmap machines (map remote/address (iterate inc 1)))))))
 
-(defn- mistake [{:keys [netns? hosts sites voters nemeses old-binaries parts]}]
+(defn- mistake [{:keys [netns? hosts sites voters nemeses old-binaries]}]
   (let [has? (set nemeses)]
     (cond
       (and hosts (not netns?)) "this workload needs --remote-kind netns"
       (< (count sites) (if (has? :membership) (inc voters) voters)) "too few nodes: one for each voter, and a spare for membership"
-      (and (has? :upgrade) (not old-binaries)) "the nemesis upgrade needs --old-binaries"
-      (and (has? :upgrade) (:needs-version-1? parts)) "this workload needs cluster version 1, so it cannot have the nemesis upgrade")))
+      (and (has? :upgrade) (not old-binaries)) "the nemesis upgrade needs --old-binaries")))
 
 (defn- generator [{:keys [parts] :as opts}]
   ;; Clients go on until the last trouble has ended, so that its switch is judged too.
@@ -104,7 +102,7 @@
   [[nil "--workload NAME" (str/join ", " (keys workloads)) :default "failover" :validate [workloads "no such workload"]]
    [nil "--voters NUMBER" "The size of the cluster" :default 3 :parse-fn parse-long :validate [#{3 5} "3 or 5"]]
    [nil "--nemesis NAMES" (str "With commas, any of " (str/join ", " (map name (keys nemesis/packages))))
-    :default [:partition :kill :pause :provider :late-write :membership] :default-desc "all but clock and upgrade"
+    :default [:partition :kill :pause :slow-disk :provider :late-write :membership] :default-desc "all but clock and upgrade"
     :parse-fn names :validate [#(every? nemesis/packages %) "no such nemesis"]]
    [nil "--seed NUMBER" "Repeats the random choices of the run with this seed; a new one by default"
     :default (rem (System/currentTimeMillis) 1000000) :parse-fn parse-long :validate [some? "a number"]]

@@ -31,9 +31,11 @@
 
 (defn kill! [machine daemon] (cu/stop-daemon! (pid-file machine daemon)))
 
+(defn pid [machine daemon] (c/exec :cat (pid-file machine daemon)))
+
 (defn signal! [machine daemon signal]
   (when (cu/exists? (pid-file machine daemon))
-    (c/exec :kill signal (c/exec :cat (pid-file machine daemon)))))
+    (c/exec :kill signal (pid machine daemon))))
 
 (defn stop! "Sends SIGTERM, and waits until the daemon has ended." [machine daemon]
   (c/exec :start-stop-daemon :--stop :--retry "TERM/30" :--remove-pidfile :--pidfile (pid-file machine daemon)))

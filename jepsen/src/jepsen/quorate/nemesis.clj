@@ -6,6 +6,7 @@
   (:require [jepsen.generator :as gen]
             [jepsen.nemesis :as nemesis]
             [jepsen.quorate.nemesis.clocks :as clocks]
+            [jepsen.quorate.nemesis.disks :as disks]
             [jepsen.quorate.nemesis.members :as members]
             [jepsen.quorate.nemesis.partitions :as partitions]
             [jepsen.quorate.nemesis.processes :as processes]
@@ -15,7 +16,7 @@
             [jepsen.random :as rand]))
 
 (def packages
-  {:partition partitions/package :kill processes/kills :pause processes/pauses :clock clocks/package
+  {:partition partitions/package :kill processes/kills :pause processes/pauses :clock clocks/package :slow-disk disks/package
    :provider provider/failures :late-write provider/late-writes :membership members/package :upgrade upgrade/package})
 
 (def settling-seconds "After this time without a fault, a deadline has passed."
@@ -59,7 +60,7 @@
     (cons (gen/sleep 4)
           (case package
             nil (around :trouble settle)
-            :late-write (around package (around :trouble settle))
+            (:late-write :slow-disk) (around package (around :trouble settle))
             ;; Whether a trouble is an outage depends on the voters, so they change before it.
             :membership (concat (around package []) (around :trouble settle))
             (around :trouble (concat [(gen/sleep (/ (rand/long 40) 10))]
@@ -67,12 +68,15 @@
                                      settle))))))
 
 (defn schedule
-  "Endless operations. Each nemesis has a round, and then one has no fault. An upgrade takes every other round until it is complete."
+  "Endless operations. Each nemesis has a round, and then one has no fault. An upgrade takes every other round until it is complete.
+  Slow disks wait for that, because they stop the older release."
   [{:keys [nemeses voters] :as opts}]
   (let [decks (update-vals (chosen opts) (comp deck :faults))
         others (mapcat #(concat (rand/shuffle %) [nil]) (repeat (filterv #(not= :upgrade %) nemeses)))
         [early later] (split-at (if (:upgrade decks) voters 0) others)]
-    (mapcat #(round decks %) (concat (interleave (repeat :upgrade) early) later))))
+    (mapcat #(round decks %) (concat (interleave (repeat :upgrade) (replace {:slow-disk nil} early))
+                                     (filter #{:slow-disk} early)
+                                     later))))
 
 (defn finish "Ends all faults, and then the trouble." [{:keys [nemeses]}]
   (conj (mapv #(operation % :end) (conj (vec (distinct nemeses)) :trouble)) (operation :finished nil)))

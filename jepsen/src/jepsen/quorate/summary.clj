@@ -3,10 +3,6 @@
   (:require [clojure.string :as str]
             [quorate.history :as h]))
 
-(defn- deadline-percent [{:keys [service time-limit]} history]
-  (let [length (h/ms->ns (* 1000 time-limit))]
-    (quot (* 100 (h/unexcused (h/excused history (:name service)) 0 length)) length)))
-
 (defn- met-fence? "Whether a late write got as far as its prerequisites (RFC 2136 §3.2)." [{:keys [late? rcode]}]
   (and late? (contains? #{0 3 6 7 8} rcode)))
 
@@ -18,7 +14,7 @@
               (for [kind (get-in test [:parts :troubles :faults]) :when (not (get-in faults [:trouble kind]))]
                 (str "the trouble " (name kind) " had no turn")))
             (keep (fn [[lacks? what]] (when lacks? what))
-                  [[(< (:deadline-percent figures) 50) "deadlines applied for less than half of the time"]
+                  [[(> (:excused-percent figures) 50) "deadlines applied for less than half of the time"]
                    [(empty? (dissoc switches :adopt)) "nothing switched"]
                    [(and (has? :late-write) (zero? late-writes)) "no write arrived late"]
                    [(and (has? :upgrade) (empty? (h/infos history :nemesis :upgraded))) "the upgrade was not completed"]]))))
@@ -28,7 +24,7 @@
         ;; The history has each twice: its beginning and its end.
         begun (remove #(= :end (:value %)) (take-nth 2 nemesis-ops))
         figures {:faults (update-vals (group-by :f begun) #(frequencies (map :value %)))
-                 :deadline-percent (deadline-percent test history)
+                 :excused-percent (h/excused-percent history (h/ms->ns (* 1000 (:time-limit test))))
                  :writes (frequencies (map (comp :outcome :value) (h/writes history)))
                  :late-writes (count (filter (comp met-fence? :value) (h/writes history)))
                  :switches (frequencies (map :cause (vals (h/switches history (:name (:service test))))))
@@ -52,5 +48,5 @@
     (str voters " nodes, " time-limit " s, seed " seed "; "
          (if sabotage
            (str "with `" sabotage "`")
-           (str "deadlines " (:deadline-percent summary) " % of the time; " (str/join ", " counts)))
+           (str/join ", " counts))
          "; " (if (seq objections) (str/join "; " objections) "no violation"))))

@@ -58,7 +58,6 @@
 
 (defn workload []
   {:service service
-   :needs-version-1? true
    :before-cluster create-servers!
    :node-tables postgres/action-tables
    :after-service start-watchdogs!

@@ -55,7 +55,6 @@
 
 (defn workload []
   {:service service
-   :needs-version-1? true
    :after-service await-all-addresses!
    :generator (gen/stagger 1/3 (gen/mix [(client/asking :switches) (client/asking :hash) client/any-lease]))
    :troubles {:faults [:servers-die :regions-die :server-drained :drained-server-stops :last-undrained-server-dies
