@@ -38,7 +38,6 @@ pub fn explore(seeds: impl Iterator<Item = u64> + Send) -> Report {
         Played { script, outcome }
     });
     let report = Report::new(worlds);
-    println!("TABLE: {}", report.summary());
     println!(
         "TABLE: judges, excuses and known faults: {}",
         save("report.md", &report.to_string()).display()

@@ -88,6 +88,8 @@ fn random_worlds_have_only_known_faults() {
         });
     println!("worlds from seed {first} on");
     let report = explore::explore(seeds);
+    println!("TABLE: RESULT: {}", report.summary());
+    println!("TABLE: EXCUSED: {}", report.excused());
     if end.is_some() {
         println!("{}", report.checks());
     }

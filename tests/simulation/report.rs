@@ -131,6 +131,17 @@ impl Report {
         lines.join("\n")
     }
 
+    /// Of all checks together.
+    pub fn excused(&self) -> String {
+        let tallies = || self.tallies.values();
+        let excused: u64 = tallies().flat_map(|tally| tally.excused.values()).sum();
+        let all = excused + tallies().map(|tally| tally.judged).sum::<u64>();
+        format!(
+            "{} % of {all} occasions",
+            (excused * 100).div_ceil(all.max(1))
+        )
+    }
+
     pub fn summary(&self) -> String {
         let sum = |time: fn(&Outcome) -> u64| {
             Duration::from_millis(self.worlds.iter().map(|world| time(&world.outcome)).sum())

@@ -42,7 +42,40 @@ pub const KNOWN_FAULTS: &[KnownFault] = &[
         checks: &["notices/ends"],
         signature: |scene, _| has_unread_edit(scene),
     },
+    KnownFault {
+        name: "a-lease-is-lost-before-it-is-stored",
+        checks: &["25/vouched"],
+        signature: |_, case| case.is_some_and(has_unstored_lease),
+    },
+    KnownFault {
+        name: "a-restore-follows-dns-to-a-standby",
+        checks: &["25/restore"],
+        signature: |_, case| case.is_some_and(has_confirmed_standby),
+    },
 ];
+
+/// Whether DNS lacks the region that wrote last, and a person has confirmed the restored cluster all the same.
+fn has_confirmed_standby(case: &Case<'_>) -> bool {
+    let served = case.world.records.served(case.app);
+    let regions = case.file.servers.regions();
+    let last = regions.max_by_key(|region| case.writer(*region).wrote_at);
+    !case.poll.is_frozen
+        && !served.is_empty()
+        && last.is_some_and(|region| !served.meets(region.servers()))
+}
+
+/// Whether a watchdog was killed within two ticks of the lease that a switch had just given it.
+fn has_unstored_lease(case: &Case<'_>) -> bool {
+    case.file.servers.regions().any(|region| {
+        let is_kill = |fault: &Fault| fault.kills_watchdog() == Some((case.app, region));
+        case.writer(region).lease.is_some_and(|lease| {
+            let mut kills = case.world.faults.times(is_kill);
+            let decision = case.decision(lease.epoch);
+            decision.is_some_and(|it| lease.at < it.at + 2_000)
+                && kills.any(|time| (lease.at..=lease.at + 100).contains(&time.start))
+        })
+    })
+}
 
 /// Whether somebody has edited a record at a provider whose API has been away since.
 fn has_unread_edit(scene: &Scene<'_>) -> bool {
