@@ -38,7 +38,8 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   BENCH_ROUNDS                      how often each benchmark is repeated (default 5)
   BENCH_SERVICES, BENCH_OUTAGES     the size of the benchmarks busy, mass, growth and wear
   BENCH_VOTERS                      3 or 5: the benchmark slow measures only such clusters
-  QUORATE_PROGRAMS                  a directory with the programs to measure (default: deploy/compile builds them)
+  QUORATE_PROGRAMS                  a directory with the programs to run (default: the test build; for bench, deploy/compile's)
+  QUORATE_PACKAGES                  a directory with the packages to install (default: those programs are packed)
   QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
   QUORATE_TEST_LOGS                 the directory for logs (default target/test-logs); runs side by side each need their own
 
@@ -78,6 +79,7 @@ done
 command -v cargo > /dev/null || { echo 'tests/run.sh: cargo is missing; install Rust (see rust-version in Cargo.toml)' >&2; exit 1; }
 
 [[ -z ${QUORATE_PROGRAMS:-} ]] || QUORATE_PROGRAMS=$(realpath "$QUORATE_PROGRAMS")
+[[ -z ${QUORATE_PACKAGES:-} ]] || QUORATE_PACKAGES=$(realpath "$QUORATE_PACKAGES")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The servers of Debian live where an unprivileged PATH may not look.
 export PATH="$PATH:/usr/sbin:/sbin"

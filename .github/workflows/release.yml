@@ -1,4 +1,4 @@
-# Makes a release from a tag such as v1.2.3. Run `.ci/run release` before you push the tag.
+# Makes a release from a tag such as v1.2.3. It needs a green tests/PROOF.md, and publishes only the programs that it names.
 # Every command here is a script that also runs on a developer's machine.
 name: release
 
@@ -13,15 +13,20 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
+    # The compilers of the proof: others would give other programs.
+    container: rust:1.95-bookworm
     strategy:
       matrix:
         platform: [linux-x86_64, linux-aarch64, macos-x86_64, macos-aarch64]
     steps:
       - uses: actions/checkout@v5
         with:
+          # The check compares the tag with the proof's commit.
+          fetch-depth: 0
           persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/need jq musl-tools python3-pip qemu-user
       - run: deploy/release check "$GITHUB_REF_NAME" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-      - run: sudo .ci/need jq musl-tools python3-pip qemu-user
       - run: deploy/package --platform ${{ matrix.platform }}
       - uses: actions/upload-artifact@v6
         with:

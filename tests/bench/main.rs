@@ -69,13 +69,12 @@ fn main() -> ExitCode {
         );
         return ExitCode::from(2);
     }
-    let Some(programs) = std::env::var_os("QUORATE_PROGRAMS") else {
+    if std::env::var_os("QUORATE_PROGRAMS").is_none() {
         eprintln!(
             "run `tests/run.sh bench`, or set QUORATE_PROGRAMS to the directory of the programs to measure"
         );
         return ExitCode::from(2);
-    };
-    common::programs::choose(programs.as_ref());
+    }
     load::build();
     let rounds = setting("BENCH_ROUNDS").unwrap_or(5);
     rustls::crypto::ring::default_provider()

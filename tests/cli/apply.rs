@@ -195,7 +195,7 @@ pub(crate) async fn at_the_question(world: &World, args: &str) -> Child {
     let file = |name: &str| world.pki.file(name).display().to_string();
     let line = format!(
         "{} --node {} --ca {} --cert {} --key {} {args}",
-        env!("CARGO_BIN_EXE_quoratectl"),
+        crate::common::programs::quoratectl(),
         world.server.address,
         file("ca.crt"),
         file("admin-ada.crt"),

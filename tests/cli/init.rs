@@ -166,7 +166,7 @@ async fn the_file_has_what_dns_answers_and_probes_that_were_tried() {
 
     let line = format!(
         "{} service init app.example.test --nameserver {server} --probe {probe} --standby 127.0.37.2,2001:db8::2",
-        env!("CARGO_BIN_EXE_quoratectl")
+        crate::common::programs::quoratectl()
     );
     let dialogue = [
         ("at 127.0.37.1", "rome\n"),

@@ -95,7 +95,7 @@ impl World {
 
 /// The shipped binary, without anything of this machine's environment.
 pub(crate) fn quoratectl(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quoratectl"));
+    let mut command = Command::new(crate::common::programs::quoratectl());
     command
         .args(args)
         .env_clear()

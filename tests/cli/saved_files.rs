@@ -41,7 +41,7 @@ pub(super) fn node_file(pki: &Pki, more: &str) -> String {
 }
 
 pub(super) fn quorated(words: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorated"));
+    let mut command = Command::new(crate::common::programs::quorated());
     command.args(words).env_clear().stdin(Stdio::null());
     command
 }

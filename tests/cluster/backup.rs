@@ -207,7 +207,7 @@ fn the_timer_saves_a_backup_and_deletes_old_ones() {
     let unit = unit
         .expect("the unit")
         .replace("%%", "%")
-        .replace("/usr/bin/quoratectl", env!("CARGO_BIN_EXE_quoratectl"));
+        .replace("/usr/bin/quoratectl", crate::common::programs::quoratectl());
     let unit = unit.replace("localhost:7700", &node.grpc.to_string());
     let unit = unit.replace("/etc/quorate", node.home().to_str().expect("UTF-8"));
     let directory = cluster.dir().join("backups");

@@ -26,10 +26,7 @@ fn prelude(cluster: &Cluster) -> String {
         homes += &format!("{address}) echo {} ;; ", node.home().display());
         pids += &format!("{address}) echo {} ;; ", node.pid().expect("it runs"));
     }
-    let programs = std::path::Path::new(env!("CARGO_BIN_EXE_quoratectl"))
-        .parent()
-        .expect("a directory")
-        .display();
+    let programs = crate::common::programs::directory().display();
     format!(
         "set -euo pipefail
         cd {}

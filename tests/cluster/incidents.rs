@@ -121,7 +121,7 @@ fn check_history(cluster: &Cluster) {
 
     let node = cluster.nodes[0].grpc.to_string();
     let viewer = make_person(&cluster.pki(), "vera", "viewer");
-    let output = Command::new(env!("CARGO_BIN_EXE_quoratectl"))
+    let output = Command::new(crate::common::programs::quoratectl())
         .args(viewer.connection(&node))
         .args(["history", "incidents", "1"])
         .output();

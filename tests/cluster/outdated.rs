@@ -57,7 +57,7 @@ struct Watcher {
 impl Watcher {
     fn start(cluster: &Cluster, person: &Person, node: SocketAddr, format: &str) -> Self {
         let output = cluster.dir().join(format!("watch.{format}"));
-        let child = Command::new(env!("CARGO_BIN_EXE_quoratectl"))
+        let child = Command::new(crate::common::programs::quoratectl())
             .args(person.connection(&node.to_string()))
             .args(["--output", format, "verdict", "watch"])
             .env_clear()

@@ -179,7 +179,7 @@ async fn a_test_that_goes_wrong_removes_its_own_records_only() {
 
     // The person gives up. Until then, a second test of the name is refused.
     let admin = make_person(&cluster.pki(), "ann", "admin");
-    let mut person = Command::new(env!("CARGO_BIN_EXE_quoratectl"))
+    let mut person = Command::new(crate::common::programs::quoratectl())
         .args(admin.connection(&cluster.nodes[0].grpc.to_string()))
         .args(TEST)
         .env_clear()

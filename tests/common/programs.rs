@@ -1,26 +1,33 @@
-//! The programs that clusters and watchdogs run: those of this build, unless the benchmark chooses others.
+//! The programs that tests run: those in the directory `QUORATE_PROGRAMS`, or else those of this build.
+//!
+//! Packaged programs can break no rule on purpose, and cannot load libfaketime. `.ci/release.toml` lists the tests that need either.
 
-use std::path::Path;
-use std::sync::OnceLock;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
-static QUORATED: OnceLock<String> = OnceLock::new();
-static QUORATECTL: OnceLock<String> = OnceLock::new();
+static DIRECTORY: LazyLock<PathBuf> = LazyLock::new(|| {
+    let own = || Path::new(env!("CARGO_BIN_EXE_quorated")).with_file_name("");
+    let directory = std::env::var_os("QUORATE_PROGRAMS").map_or_else(own, PathBuf::from);
+    let found = directory.canonicalize();
+    found.unwrap_or_else(|error| panic!("{}: {error}", directory.display()))
+});
+static QUORATED: LazyLock<String> = LazyLock::new(|| file("quorated"));
+static QUORATECTL: LazyLock<String> = LazyLock::new(|| file("quoratectl"));
 
-/// Takes the programs of this directory. Call it before any of them runs.
-pub fn choose(dir: &Path) {
-    for (program, name) in [(&QUORATED, "quorated"), (&QUORATECTL, "quoratectl")] {
-        let file = dir.join(name).canonicalize();
-        let file = file.unwrap_or_else(|error| panic!("{name} in {}: {error}", dir.display()));
-        program
-            .set(file.display().to_string())
-            .expect("no program has run yet");
-    }
+fn file(name: &str) -> String {
+    let file = directory().join(name);
+    assert!(file.is_file(), "{} is missing", file.display());
+    file.display().to_string()
+}
+
+pub fn directory() -> &'static Path {
+    &DIRECTORY
 }
 
 pub fn quorated() -> &'static str {
-    QUORATED.get_or_init(|| env!("CARGO_BIN_EXE_quorated").to_owned())
+    &QUORATED
 }
 
 pub fn quoratectl() -> &'static str {
-    QUORATECTL.get_or_init(|| env!("CARGO_BIN_EXE_quoratectl").to_owned())
+    &QUORATECTL
 }

@@ -20,7 +20,7 @@ struct Demo {
 impl Demo {
     fn start(arguments: &[&str]) -> Self {
         let files = tempfile::tempdir().unwrap();
-        let mut child = Command::new(env!("CARGO_BIN_EXE_quorated"))
+        let mut child = Command::new(crate::common::programs::quorated())
             .args(["demo", "--format", "json"])
             .args(arguments)
             .env("TMPDIR", files.path())

@@ -17,7 +17,7 @@ use crate::dynamodb::proxy::{Health, Proxy};
 use crate::dynamodb::{PARIS, SESSIONS, VIRGINIA, World};
 
 fn quoratectl(endpoint: &str, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quoratectl"));
+    let mut command = Command::new(crate::common::programs::quoratectl());
     command
         .args(["dynamodb"])
         .args(args)

@@ -27,7 +27,7 @@ fn home(config: &str) -> TempDir {
 
 /// `quoratectl dynamodb replicas` with the profile `team`. Every service of AWS besides the table is `others`.
 fn replicas(world: &World, home: &Path, others: &FakeHttp) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quoratectl"));
+    let mut command = Command::new(crate::common::programs::quoratectl());
     command.args([
         "dynamodb",
         "replicas",

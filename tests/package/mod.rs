@@ -18,14 +18,17 @@ fn path() -> String {
     std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin"
 }
 
-/// The directory with a package of this build's programs. Packing takes no compiler, but a while, so all tests share it.
+/// The directory `QUORATE_PACKAGES`, or one with packages of the tests' programs. Packing takes a while, so all tests share it.
 pub fn packages() -> &'static Path {
     static PACKAGES: OnceLock<PathBuf> = OnceLock::new();
-    PACKAGES.get_or_init(|| build(&Path::new(env!("CARGO_TARGET_TMPDIR")).join("package")))
+    PACKAGES.get_or_init(|| {
+        let own = || build(&Path::new(env!("CARGO_TARGET_TMPDIR")).join("package"));
+        std::env::var_os("QUORATE_PACKAGES").map_or_else(own, PathBuf::from)
+    })
 }
 
 fn build(directory: &Path) -> PathBuf {
-    let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    let programs = crate::common::programs::directory();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut command = Command::new(root.join("deploy/package"));
     command
@@ -159,7 +162,7 @@ fn the_files_and_scripts_of_a_release_work() {
     {
         return;
     }
-    let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    let programs = crate::common::programs::directory();
     let output = Command::new("python3")
         .args([
             "-B",

@@ -1,6 +1,7 @@
 """`.ci/release` in a repository of its own, with parts that take no time."""
 
 import fcntl
+import hashlib
 import os
 import shutil
 import subprocess
@@ -9,9 +10,15 @@ import unittest
 from pathlib import Path
 
 PARTS = """
-good = { shows = "one", run = "echo good >> target/calls; echo 'RESULT: a | b'" }
-picky = { shows = "two", run = "echo picky >> target/calls; . target/behaviour", replay = ". target/behaviour" }
+good = { shows = "one", run = "echo good >> target/calls; echo 'RESULT: a | b'; echo '   EXCUSED: 7 %'" }
+picky = { shows = "two", run = "echo picky >> target/calls; . target/behaviour" }
+user = { shows = "three", run = "cat $QUORATE_PROGRAMS/quorated >> target/calls", packaged = true }
+
+[build]
+shows = "four"
+run = "echo build >> target/calls; bin=$CANDIDATE/linux-$(uname -m)/bin; mkdir -p $bin; cp target/compiled $bin/quorated"
 """
+ALL = ["build", "good", "picky", "program"]
 
 
 class Proof(unittest.TestCase):
@@ -23,6 +30,7 @@ class Proof(unittest.TestCase):
         self.write(".ci/release.toml", PARTS)
         self.write(".gitignore", "target")
         self.write("target/behaviour", "true")
+        self.write("target/compiled", "program\n")
         self.git("init")
         self.commit("code")
 
@@ -50,90 +58,69 @@ class Proof(unittest.TestCase):
 
     def test_it_continues_with_what_has_failed(self):
         self.write("target/behaviour", "false")
-        self.assertEqual(self.release(), (1, ["good", "picky"]))
-        self.assertIn("incomplete:** 1 of 2", self.page())
+        self.assertEqual(self.release(), (1, ALL))
+        self.assertIn("Not green:** 3 of 4", self.page())
         self.assertIn("**FAILED**", self.page())
+        self.assertEqual(self.release("--check"), (1, []))
         self.write("target/behaviour", "true")
         self.assertEqual(self.release(), (0, ["picky"]))
-        self.assertIn("is complete:** 2 of 2", self.page())
-        self.assertIn("| passed: a / b |", self.page())
+        self.assertIn("Green:** 4 of 4", self.page())
+        self.assertIn("| passed: a / b | 7 % |", self.page())
+        self.assertIn(hashlib.sha256(b"program\n").hexdigest(), self.page())
+        self.assertEqual(self.release("--check"), (0, []))
 
     def test_a_result_outlasts_only_changes_of_documents(self):
         self.release()
+        green = self.page()
         self.commit("manual.md")
         self.assertEqual(self.release(), (0, []))
+        self.assertEqual(self.release("--check"), (0, []))
         self.commit("mend")
+        self.assertEqual(self.release("--check"), (1, []))
+        self.assertEqual(self.page(), green)
         self.assertEqual(self.release("good"), (0, ["good"]))
-        self.assertIn("incomplete:** 1 of 2", self.page())
-        self.assertIn("Code has changed since", self.page())
+        self.assertIn("Not green:** 1 of 4", self.page())
+        self.assertEqual(self.release(), (0, ["build", "picky", "program"]))
+
+    def test_another_machine_goes_on_if_it_compiles_the_same_programs(self):
+        self.release("user", "good")
+        shutil.rmtree(self.root / "target/candidate")
+        self.assertEqual(self.release("build"), (0, ["build"]))
         self.assertEqual(self.release(), (0, ["picky"]))
 
-    def test_a_result_is_kept_for_one_mend_with_its_reason(self):
+    def test_no_result_is_carried_over_to_other_programs(self):
         self.release()
-        self.commit("mend")
-        self.assertEqual(self.release("--keep", "A slip.", "good"), (0, []))
-        self.assertEqual(self.release("--keep", "It changes only picky.", "good"), (0, []))
-        self.assertEqual(self.release(), (0, ["picky"]))
-        self.assertIn("is complete:** 2 of 2", self.page())
-        self.assertIn("for `good`: It changes only picky.", self.page())
-        self.assertIn("1 ran with earlier code", self.page())
-        self.assertNotIn("A slip.", self.page())
-        self.commit("another mend")
-        self.assertEqual(self.release(), (0, ["good", "picky"]))
-        self.assertNotIn("Kept", self.page())
-        self.assertNotIn("earlier code", self.page())
+        self.write("target/compiled", "other\n")
+        self.assertEqual(self.release("build"), (0, ["build"]))
+        self.assertEqual(self.release("--check"), (1, []))
+        self.assertEqual(self.release(), (0, ["other"]))
 
-    def test_only_a_pass_can_be_kept_and_only_with_a_reason(self):
-        self.write("target/behaviour", "false")
+    def test_changed_files_are_built_again_before_a_part_gets_them(self):
         self.release()
+        (program,) = self.root.glob("target/candidate/*/bin/quorated")
+        program.write_text("changed")
+        self.assertEqual(self.release("user"), (0, ["build", "program"]))
+
+    def test_a_failed_build_ends_the_run(self):
+        (self.root / "target/compiled").unlink()
+        self.assertEqual(self.release(), (1, ["build"]))
+
+    def test_the_seed_changes_only_with_the_candidate(self):
+        self.write("target/behaviour", "echo $SEED >> target/calls; false")
+        first = self.release("picky")
+        self.commit("manual.md")
+        self.assertEqual(self.release("picky"), first)
         self.commit("mend")
-        for words in [("why", "good", "picky"), (" ", "good"), ("good",), ("picky", "good"), ()]:
-            self.assertEqual(self.release("--keep", *words), (2, []))
-        self.assertNotIn("Kept", self.page())
-
-    def test_seeds_are_fresh_only_after_a_pass(self):
-        seeds = []
-        for ending in ["false", "false", "true", "true"]:
-            self.write("target/behaviour", f"echo RESULT: seeds from $FIRST_SEED; echo $FIRST_SEED >> target/calls; {ending}")
-            _, (_, seed) = self.release("picky")
-            seeds.append(seed)
-        self.assertEqual([seed == seeds[0] for seed in seeds], [True, True, True, False])
-
-    def test_a_replay_needs_a_mend_and_every_failed_world(self):
-        replay = ["--replay", "a judge", "picky"]
-        self.write("target/behaviour", "printf 'RESULT: world %s fails\\n' 7 9; false")
-        self.release("picky")
-        self.assertEqual(self.release(*replay), (2, []))
-        self.commit("mend")
-        self.write("target/behaviour", "echo $FIRST_SEED >> target/calls; test $FIRST_SEED = 7")
-        self.assertEqual(self.release(*replay), (1, ["7", "9"]))
-        self.assertIn("**FAILED**", self.page())
-        self.write("target/behaviour", "true")
-        self.assertEqual(self.release(*replay), (0, []))
-        self.assertEqual(self.release(), (0, ["good"]))
-        self.assertRegex(self.page(), "(?s)passed: after a mend.*world 7 fails; world 9 fails.*`picky`: a judge")
-
-    def test_a_replay_does_not_cover_a_mend_of_the_product(self):
-        for file in ["src/mend.rs", "Cargo.toml", ".cargo/config.toml"]:
-            self.write("target/behaviour", "echo RESULT: world 7 fails; false")
-            self.release("picky")
-            (self.root / file).parent.mkdir(exist_ok=True)
-            self.commit(file)
-            self.write("target/behaviour", "true")
-            self.assertEqual(self.release("--replay", "a rule", "picky"), (2, []))
-            self.assertIn("**FAILED**", self.page())
-
-    def test_a_replay_mends_no_other_failure(self):
-        for number, failure in enumerate(["false", "echo RESULT: world 7 fails; echo edit >> code"]):
-            self.write("target/behaviour", failure)
-            self.release("picky")
-            self.commit(f"mend{number}")
-            self.assertEqual(self.release("--replay", "a judge", "picky"), (2, []))
+        self.assertNotEqual(self.release("picky"), first)
 
     def test_code_outside_the_commit_proves_nothing(self):
-        self.write("target/behaviour", "echo edit >> code")
-        self.assertEqual(self.release("picky"), (1, ["picky"]))
-        self.assertEqual(self.release(), (2, []))
+        self.release()
+        for edit in ("code", "new-code"):
+            self.write("target/behaviour", f"echo edit >> {edit}")
+            self.assertEqual(self.release("picky", "good"), (1, ["picky"]))
+            self.assertEqual(self.release(), (2, []))
+            self.assertEqual(self.release("--check"), (1, []))
+            self.git("checkout", "code")
 
     def test_a_part_that_outlives_the_runner_keeps_the_lock(self):
         os.mkfifo(self.root / "target/end")
@@ -144,4 +131,5 @@ class Proof(unittest.TestCase):
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
     def test_an_unknown_part_runs_nothing(self):
-        self.assertEqual(self.release("good", "god"), (2, []))
+        for word in ("god", "--keep", "--replay"):
+            self.assertEqual(self.release("good", word), (2, []))

@@ -104,9 +104,7 @@ impl Steps {
 
     pub fn run(self) {
         fs::write(self.directory.path().join("steps.sh"), self.lines.concat()).unwrap();
-        let binaries = std::path::Path::new(env!("CARGO_BIN_EXE_quorated"))
-            .parent()
-            .unwrap();
+        let binaries = crate::common::programs::directory();
         // All processes end with the first one of their namespace, which ends with `unshare`.
         let output = Command::new("unshare")
             .args([

@@ -80,7 +80,7 @@ fn the_metrics_and_routes_of_each_release_are_kept() {
         return;
     }
     let _seat = Seat::take();
-    let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    let programs = crate::common::programs::directory();
     let mut script = Command::new("python3");
     script
         .args(["tests/released/http_facts.py", ROOT])
@@ -121,7 +121,7 @@ fn check_installed_actions(release: &str) {
     if !has_tools || !Kind::PostgreSql.is_installed() || !Kind::MariaDb.is_installed() {
         return;
     }
-    let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    let programs = crate::common::programs::directory();
     let mut script = Command::new("python3");
     script
         .args(["-B", "tests/released/shipped", "observe", release, ROOT])
@@ -165,7 +165,7 @@ fn the_cluster_files_and_watchdog_files_of_each_release_keep_their_meaning() {
         return;
     }
     let _seat = Seat::take();
-    let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    let programs = crate::common::programs::directory();
     for release in RELEASES
         .into_iter()
         .filter(|release| has_version_1(release))

@@ -204,6 +204,9 @@ pub fn judge(world: &World, seed: u64) -> Vec<String> {
         .into_iter()
         .collect();
     if let Some(ran) = clojure::run_checkers(&[file.to_str().expect("UTF-8")]) {
+        if let Some(share) = ran.said.lines().find(|line| line.starts_with("EXCUSED")) {
+            println!("TABLE: {share}");
+        }
         print!("{}", ran.said);
         let lines = ran
             .said

@@ -33,7 +33,7 @@ impl Runner {
     /// With `is_unread`, its output goes to pipes that nobody reads.
     pub fn start(arguments: &[&str], is_unread: bool) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quoratectl"));
+        let mut command = Command::new(crate::common::programs::quoratectl());
         command
             .args(["lease", "run"])
             .args(arguments)

@@ -110,7 +110,7 @@ impl Deployment {
                 let vouch = format!("{host}:7703");
                 let state = member.machine.file("watchdog");
 
-                let mut words = vec![env!("CARGO_BIN_EXE_quoratectl")];
+                let mut words = vec![crate::common::programs::quoratectl()];
                 words.extend(person.connection(&node));
                 words.extend(["watchdog", "run", "app", side.name(), "--name", &name]);
                 words.extend(["--port", "5432", "--exempt", &exempt, "--vouch", &vouch]);

@@ -8,7 +8,7 @@ use super::table;
 pub fn page() -> String {
     let cli = Cli::command();
     let codes = Exit::all().map(|(code, meaning)| [code.to_string(), meaning]);
-    let daemon = std::process::Command::new(env!("CARGO_BIN_EXE_quorated"))
+    let daemon = std::process::Command::new(crate::common::programs::quorated())
         .arg("--help")
         .output()
         .unwrap();

@@ -16,9 +16,7 @@ fn observe(mode: &str, release: &str) -> Option<Facts> {
     }
     let _seat = (mode == "session").then(Seat::take);
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/cli/capture.py");
-    let programs = Path::new(env!("CARGO_BIN_EXE_quoratectl"))
-        .parent()
-        .unwrap();
+    let programs = crate::common::programs::directory();
     let output = Command::new("python3")
         .arg(script)
         .args([mode, release])

@@ -21,8 +21,6 @@ pub const FIRST: &str = "3003dda";
 pub const SECOND: &str = "7eae42b";
 pub const THIRD: &str = "1fcfdca";
 pub const FOURTH: &str = "a522db1";
-/// The node of this release.
-pub const TODAY: &str = env!("CARGO_BIN_EXE_quorated");
 /// What a node logs at the entry that converts its state.
 pub const CONVERTED: &str = "the cluster's state is converted";
 
@@ -176,7 +174,7 @@ impl Stage {
     /// Installs this release on a stopped node, as the guide says.
     pub fn install(&mut self, id: u64) {
         let node = self.cluster.node(id);
-        node.program = TODAY;
+        node.program = crate::common::programs::quorated();
         let file = node.home().join("node.toml");
         let text = fs::read_to_string(&file).unwrap();
         if !text.contains(PRIVATE_PROBES) {
