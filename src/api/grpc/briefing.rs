@@ -19,7 +19,9 @@ pub(super) fn read_report(
     report: v1::WatchdogReport,
 ) -> Result<WatchdogReport, Status> {
     if let Some(address) = &report.address
-        && (address.len() > TEXT_LIMIT || !is_host_and_port(address))
+        && (address.len() > TEXT_LIMIT
+            || !is_host_and_port(address)
+            || address.contains(char::is_control))
     {
         return Err(invalid_field("report.address", "it is not HOST:PORT"));
     }
