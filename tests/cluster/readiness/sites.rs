@@ -28,7 +28,7 @@ async fn a_standby_must_be_up_for_the_sites_that_are_left() {
         "at_risk",
         "east is not up from dublin",
     );
-    assert!(risk.contains("node 1 or 2"), "{risk}");
+    assert!(risk.contains("node 1 (paris) or 2 (frankfurt)"), "{risk}");
     has_gauge(&world.cluster, 0, "quorate_service_protected", 1);
     has_gauge(&world.cluster, 0, "quorate_service_at_risk", 1);
     let drill = world.cluster.ctl(&["switch", "drill", "app"]).json;
