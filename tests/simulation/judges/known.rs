@@ -64,15 +64,16 @@ fn has_confirmed_standby(case: &Case<'_>) -> bool {
         && last.is_some_and(|region| !served.meets(region.servers()))
 }
 
-/// Whether a watchdog was killed within two ticks of the lease that a switch had just given it.
+/// Whether a watchdog was killed just as it got the lease that a switch had given it.
 fn has_unstored_lease(case: &Case<'_>) -> bool {
     case.file.servers.regions().any(|region| {
         let is_kill = |fault: &Fault| fault.kills_watchdog() == Some((case.app, region));
         case.writer(region).lease.is_some_and(|lease| {
             let mut kills = case.world.faults.times(is_kill);
+            let answer = lease.at..=lease.at + 2 * case.world.round_trip() + 100;
             let decision = case.decision(lease.epoch);
             decision.is_some_and(|it| lease.at < it.at + 2_000)
-                && kills.any(|time| (lease.at..=lease.at + 100).contains(&time.start))
+                && kills.any(|time| answer.contains(&time.start))
         })
     })
 }
