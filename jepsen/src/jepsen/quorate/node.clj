@@ -12,7 +12,7 @@
 
 (defn member [test node] (str (fleet/number test node) "=" (world/site node) "@" (ctl/endpoint test node)))
 
-(defn- configuration [test node]
+(defn- configuration [test node binaries]
   (let [{:keys [ip witness nameserver controls]} @(:world test)
         home (machine/path node)
         address (ctl/endpoint test node)]
@@ -20,7 +20,9 @@
          "listen = '" address "'\nadvertise = '" address "'\nhttp = '" (lease/endpoint test node) "'\n"
          "[probes]\nallow = ['" ip "/32']\n"
          "[tls]\nca = '" home "/ca.crt'\ncertificate = '" home "/node.crt'\nkey = '" home "/node.key'\n"
-         "[timing]\nround_trip = '200ms'\nreport = '500ms'\n"
+         "[timing]\nreport = '500ms'\n"
+         ;; The older release does not adapt to a busy machine. For today's, this setting would hide slow disks.
+         (when (= binaries (:old-binaries test)) "round_trip = '200ms'\n")
          "[provider.main]\ntype = 'rfc2136'\nserver = '" ip ":" (:port witness) "'\nnameservers = ['" nameserver "']\n"
          "key = { name = '" world/key-name "', algorithm = 'hmac-sha256', secret_env = 'QUORATE_TSIG' }\n"
          (str/join (for [{:keys [port]} controls]
@@ -42,6 +44,10 @@
                          (when (some #{:clock} (:nemeses test)) (own-clock node)))
                   [(machine/path node "quorated") :run :--config (machine/path node "node.toml")]))
 
+(defn put-program! [test node binaries]
+  (machine/install-program! test node binaries "quorated")
+  (machine/write! (configuration test node binaries) (machine/path node "node.toml")))
+
 (defn install!
   "Installs a numbered node with an empty store, and starts it."
   [test node binaries]
@@ -50,8 +56,7 @@
     (doseq [[from to] [["ca.crt" "ca.crt"] [(str "node-" number ".crt") "node.crt"] [(str "node-" number ".key") "node.key"]]]
       (c/upload (str (:pki test) "/" from) (machine/path node to)))
     (c/exec :chmod "600" (machine/path node "node.key"))
-    (machine/install-program! test node binaries "quorated")
-    (machine/write! (configuration test node) (machine/path node "node.toml"))
+    (put-program! test node binaries)
     (set-clock! node 0)
     (c/exec :env (str "QUORATE_TSIG=" world/key-secret) (machine/path node "quorated") :init :--config (machine/path node "node.toml"))
     (start! test node)))

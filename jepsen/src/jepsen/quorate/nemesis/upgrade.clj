@@ -9,7 +9,7 @@
 
 (defn- restart! [test site]
   (machine/stop! site node/daemon)
-  (machine/install-program! test site (:binaries test) "quorated")
+  (node/put-program! test site (:binaries test))
   (node/start! test site))
 
 (defn- begin! [test kind]
