@@ -8,7 +8,7 @@
 //! so there should be no blobs. If there are, they are synced too.
 
 use std::ffi::OsStr;
-use std::fs::File;
+use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -65,6 +65,7 @@ impl Engine {
                 ));
             }
         }
+        remove_unfinished_snapshots(dir)?;
         Self::open_any(dir)
     }
 
@@ -265,6 +266,18 @@ impl Drop for Engine {
             mem::forget(db);
         }
     }
+}
+
+/// Each opening makes sled write a snapshot of its page table. If a kill or a full disk interrupts that, sled takes the fragment
+/// for its newest snapshot, and calls the database corrupt. The snapshot before it is still there.
+fn remove_unfinished_snapshots(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|it| it == "generating") {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 fn key(index: u64, part: u16) -> [u8; 10] {

@@ -313,25 +313,55 @@ fn without_the_syncs_a_power_cut_loses_entries() {
     }
 }
 
-#[test]
-fn a_full_disk_is_an_error_and_loses_nothing() {
+/// A disk of 6 MiB, in memory.
+fn small_disk() -> Option<Disk> {
     let dir = tempfile::tempdir().unwrap();
-    let mount = dir.path().join("mount");
-    fs::create_dir(&mount).unwrap();
     let disk = Disk {
-        mount: mount.clone(),
+        mount: dir.path().join("mount"),
         image: PathBuf::new(),
         dir,
     };
-    let mount = mount.to_str().unwrap();
+    fs::create_dir(&disk.mount).unwrap();
+    let mount = disk.mount.to_str().unwrap();
     if !run("mount", &["-t", "tmpfs", "-o", "size=6m", "tmpfs", mount]) {
         assert!(
             env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"),
             "no tmpfs here"
         );
         println!("SKIP: no tmpfs here (root is needed)");
-        return;
+        return None;
     }
+    Some(disk)
+}
+
+#[test]
+fn a_start_on_a_full_disk_does_not_damage_the_store() {
+    let Some(disk) = small_disk() else { return };
+    let store = disk.mount.join("store");
+    create_store(&store, &cluster(), 1).unwrap();
+    let mut acknowledged = Acknowledged::default();
+    let child = Appender::start(&store, "");
+    child.until(&mut acknowledged, 10);
+    child.kill(&mut acknowledged);
+
+    // With each further page of room, the start fails at a later write.
+    let filler = disk.mount.join("filler");
+    fs::write(&filler, vec![0; 6 << 20]).unwrap_err();
+    let filler = OpenOptions::new().write(true).open(filler).unwrap();
+    let mut refusals = 0;
+    while let Err(why) = acknowledged.check(&store) {
+        assert!(why.contains("No space left"), "{why}");
+        let length = filler.metadata().unwrap().len();
+        filler.set_len(length - 4096).unwrap();
+        refusals += 1;
+    }
+    assert!(refusals > 0);
+}
+
+#[test]
+fn a_full_disk_is_an_error_and_loses_nothing() {
+    let Some(disk) = small_disk() else { return };
+    let mount = disk.mount.to_str().unwrap();
     let store_dir = disk.mount.join("store");
     create_store(&store_dir, &cluster(), 1).unwrap();
     let child = Appender::start(&store_dir, "");
