@@ -53,7 +53,7 @@ impl Disk {
                 "-t",
                 "xfs",
                 "-o",
-                "loop",
+                "loop,nouuid",
                 text(&self.image),
                 text(&self.mount),
             ],
@@ -79,8 +79,16 @@ impl Disk {
     }
 
     /// Restores the power. The node that ran on it must have ended.
+    ///
+    /// A mount namespace that any process has made meanwhile keeps the file system that was shut down, and the kernel would mount
+    /// that again. So the image becomes another file.
     pub fn restore_power(&self) {
-        assert!(self.unmount() && self.mount(), "the disk is mounted again");
+        let copy = self.image.with_extension("copy");
+        let is_copied =
+            self.unmount() && run("cp", &["--sparse=always", text(&self.image), text(&copy)]);
+        assert!(is_copied, "the disk is copied");
+        fs::rename(copy, &self.image).expect("the copy to replace it");
+        assert!(self.mount(), "the disk is mounted again");
     }
 
     /// Fills all free space.

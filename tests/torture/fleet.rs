@@ -390,9 +390,9 @@ impl Fleet {
         (1..last).filter_map(log).collect()
     }
 
-    /// Prints the end of each log.
-    fn print_logs(&self) {
-        for (id, log) in self.logs() {
+    /// Prints the end of these nodes' logs.
+    pub fn print_logs(&self, is_wanted: impl Fn(u64) -> bool) {
+        for (id, log) in self.logs().into_iter().filter(|(id, _)| is_wanted(*id)) {
             let lines: Vec<_> = log
                 .lines()
                 .filter(|line| !line.contains("took the report"))
@@ -411,7 +411,7 @@ impl Fleet {
 impl Drop for Fleet {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.print_logs();
+            self.print_logs(|_| true);
         }
         for id in self.ids() {
             self.signal(id, Signal::SIGCONT);

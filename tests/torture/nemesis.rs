@@ -1,7 +1,7 @@
 //! The nemesis: one fault of the cluster after the other, in an order drawn from the seed, sometimes with a fault of the providers
 //! at the same time. A fault counts as over when the cluster has recovered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
@@ -353,10 +353,14 @@ impl<'w> Nemesis<'w> {
     fn wait_for_recovery(&self) -> bool {
         let world = self.world;
         let deadline = Instant::now() + RECOVERY;
+        let mut stopped = BTreeSet::new();
         while Instant::now() < deadline {
             let all = world.voters().iter().all(|node| {
                 if world.fleet.ended(*node) {
-                    println!("    node {node} had stopped by itself and is started again");
+                    if stopped.insert(*node) {
+                        println!("    node {node} had stopped by itself and is started again");
+                        world.fleet.print_logs(|id| id == *node);
+                    }
                     world.fleet.kill_node(*node);
                     world.fleet.start_node(*node);
                 }
