@@ -68,6 +68,10 @@ impl<'a> Found<'a> {
             Some(writer) if *writer != found.primary => {
                 Some(format!("the database of {writer} takes the writes"))
             }
+            None if service.vouches_for_another(&found.primary, now) => Some(format!(
+                "the watchdog of {} vouches for a primary in another region",
+                found.primary
+            )),
             _ => self.contradicting_switch(found).map(|switch| {
                 format!(
                     "epoch {} of the backup has led to {}",

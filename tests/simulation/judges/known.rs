@@ -54,13 +54,16 @@ pub const KNOWN_FAULTS: &[KnownFault] = &[
     },
 ];
 
-/// Whether DNS lacks the region that wrote last, and a person has confirmed the restored cluster all the same.
+/// Whether DNS lacks the region that wrote last, and the restored cluster was confirmed while no watchdog could tell it so.
 fn has_confirmed_standby(case: &Case<'_>) -> bool {
     let served = case.world.records.served(case.app);
     let regions = case.file.servers.regions();
     let last = regions.max_by_key(|region| case.writer(*region).wrote_at);
+    let since_restore = case.now - case.world.restored_at.unwrap_or(case.now);
+    let mut answered = case.file.servers.regions();
     !case.poll.is_frozen
-        && !served.is_empty()
+        && answered
+            .any(|it| served.meets(it.servers()) && !case.had_sound_watchdog(it, since_restore))
         && last.is_some_and(|region| !served.meets(region.servers()))
 }
 

@@ -140,4 +140,10 @@ impl ServiceState {
         let member = self.roster.members().iter().find(writes)?;
         Some(&member.id().region)
     }
+
+    /// Whether a watchdog of this region has just reported promises. Only the primary of another region asks for those.
+    pub fn vouches_for_another(&self, region: &RegionName, now: LogTime) -> bool {
+        let mut members = self.roster.members_of(region);
+        members.any(|member| member.report.is_promising && now.since(member.seen) < COMMIT_TTL)
+    }
 }
