@@ -119,7 +119,11 @@ pub enum RunError {
     /// The store cannot be opened, or consensus cannot start.
     #[error(transparent)]
     Start(#[from] StartError),
-    #[error("the disk is full ({free_mib} MiB are free in {}): make space, then start this node again", dir.display())]
+    #[error(
+        "the disk is full ({free_mib} MiB are free in {}, and a node needs {}): make space, then start this node again",
+        dir.display(),
+        disk::NEEDED_MIB
+    )]
     DiskFull {
         /// A directory on it.
         dir: PathBuf,
@@ -279,6 +283,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         ),
         None => None,
     };
+    disk::check(&config.node.data)?;
     let history = start_history(&config);
     let starting = Raft::start(Options {
         machine_type: ClusterState::TYPE,
@@ -445,7 +450,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     let stop_in_order = async {
         let why = tokio::select! {
             () = shutdown => Ok(()),
-            full = disk::watch(config.node.data.clone()) => Err(full),
+            full = disk::watch(&config.node.data) => full,
         };
         raft.hand_over().await;
         why

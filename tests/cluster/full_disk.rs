@@ -83,6 +83,16 @@ async fn a_node_with_a_full_disk_warns_and_ends_and_the_others_fail_over() {
     regions.west.set(Health::Closed);
     watch.until(EAST, SOON);
 
+    let node = cluster.node(leader);
+    node.start();
+    until("the node refuses to start", SOON, || node.ended());
+    let log = node.log();
+    let (_, last_start) = log.rsplit_once("quorate is starting").unwrap();
+    assert!(
+        last_start.contains("a node needs 16") && !last_start.contains("node started"),
+        "{last_start}"
+    );
+
     fs::remove_file(&ballast).unwrap();
     cluster.node(leader).start();
     until("the node has caught up", SOON, || {

@@ -81,7 +81,7 @@ pub enum OpenError {
     /// The cluster version is newer than this program knows.
     #[error(transparent)]
     UnknownVersion(#[from] UnknownVersion),
-    #[error("cannot read the store in {dir}")]
+    #[error("cannot open the store in {dir}")]
     Io { dir: PathBuf, source: io::Error },
 }
 
