@@ -24,7 +24,7 @@ def packages() -> Path:
     for name in ("quorated", "quoratectl"):
         source = f'#include <unistd.h>\nint main(int count, char **words) {{ return execv("{programs / name}", words); }}'
         subprocess.run(["cc", "-static-pie", "-s", "-xc", "-", "-o", home / name], input=source, text=True, check=True)
-    command = [SOURCES / "deploy/package", "--programs", home, "deb", "tar"]
+    command = [SOURCES / "deploy/package", "--programs", home]
     subprocess.run(command, env=os.environ | {"CARGO_TARGET_DIR": str(home)}, stdout=subprocess.DEVNULL, check=True)
     return home / "packages"
 

@@ -50,7 +50,8 @@ class Proof(unittest.TestCase):
         """The exit code, and the parts that ran."""
         self.write("target/calls", "")
         ran = subprocess.run([self.root / ".ci/release", *parts], env=os.environ | {"CARGO_TARGET_DIR": "target"},
-                             capture_output=True, check=False)
+                             capture_output=True, text=True, check=False, start_new_session=True)
+        self.said = ran.stderr
         return ran.returncode, (self.root / "target/calls").read_text().split()
 
     def page(self):
@@ -77,6 +78,7 @@ class Proof(unittest.TestCase):
         self.assertEqual(self.release("--check"), (0, []))
         self.commit("mend")
         self.assertEqual(self.release("--check"), (1, []))
+        self.assertIn("differs in mend", self.said)
         self.assertEqual(self.page(), green)
         self.assertEqual(self.release("good"), (0, ["good"]))
         self.assertIn("Not green:** 1 of 4", self.page())
@@ -129,6 +131,23 @@ class Proof(unittest.TestCase):
         self.addCleanup(self.write, "target/end", "")
         with (self.root / "target/proof/lock").open() as lock, self.assertRaises(BlockingIOError):
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+    def test_an_interruption_changes_no_result(self):
+        self.release()
+        green = self.page()
+        self.write("target/behaviour", "kill -INT 0")
+        self.assertEqual(self.release("picky", "good"), (130, ["picky"]))
+        self.assertEqual(self.page(), green)
+
+    def test_a_clone_without_the_candidate_keeps_the_page(self):
+        self.release()
+        self.commit("manual.md")
+        self.git("clone", "--depth=1", self.root.as_uri(), "target/shallow")
+        self.root /= "target/shallow"
+        (self.root / "target").mkdir()
+        self.assertEqual(self.release(), (2, []))
+        self.assertIn("--unshallow", self.said)
+        self.assertIn("Green:", self.page())
 
     def test_an_unknown_part_runs_nothing(self):
         for word in ("god", "--keep", "--replay"):

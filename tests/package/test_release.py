@@ -39,24 +39,34 @@ class Release(Case):
     def test_only_a_whole_release_with_the_proved_programs_is_collected_and_published(self):
         self.copy_sources()
         collect = ("deploy/release", "collect")
-        self.assertIn("is missing", self.call(*collect, "partial", packages(), code=1))
         others, out = shutil.copytree(packages(), self.home / "others"), self.home / "out"
-        (archive,) = packages().glob("*.tar.gz")
-        for processor, debian in [("x86_64", "amd64"), ("aarch64", "arm64")]:
-            for name in ("quorate_{0}_{2}.deb", "quorate-{0}-{1}.tar.gz", "quorate-{0}-{1}-image.tar", "quoratectl-{0}-macos-{1}.tar.gz"):
-                shutil.copy(archive, others / name.format(VERSION, processor, debian))
-        self.assertIn("damaged", self.call(*collect, "damaged", others, code=1))
+        (archive,), (deb,), (image,) = (packages().glob(pattern) for pattern in ("*.tar.gz", "*.deb", "*-image.tar"))
+        names = {"quorate_{0}_{2}.deb": deb, "quorate-{0}-{1}.tar.gz": archive, "quorate-{0}-{1}-image.tar": image,
+                 "quoratectl-{0}-macos-{1}.tar.gz": archive}
+        files = {others / name.format(VERSION, *processor): source for name, source in names.items()
+                 for processor in [("x86_64", "amd64"), ("aarch64", "arm64")]}
+        for file, source in files.items():
+            shutil.copy(source, file)
         write_checksums(others)
 
-        with tarfile.open(archive) as files:
-            sums = {name: hashlib.sha256(files.extractfile(f"./bin/{name}").read()).hexdigest() for name in ("quorated", "quoratectl")}
+        with tarfile.open(archive) as members:
+            sums = {name: hashlib.sha256(members.extractfile(f"./bin/{name}").read()).hexdigest() for name in ("quorated", "quoratectl")}
         programs = [(f"{system}-{processor}", name) for processor in ("x86_64", "aarch64")
                     for system, name in [("linux", "quorated"), ("linux", "quoratectl"), ("macos", "quoratectl")]]
         rows = [f"| `{platform}/{name}` | SHA-256 | `{sums[name]}` | | |\n" for platform, name in programs]
-        for number, row in enumerate(rows):
+        for row in rows:
             (self.home / "tests/PROOF.md").write_text("".join(rows).replace(row, row.replace("256 | `", "256 | `0")))
-            self.assertIn("is not the program of", self.call(*collect, f"other-{number}", others, code=1))
+            self.assertIn("is not the program of", self.call(*collect, out, others, code=1))
         (self.home / "tests/PROOF.md").write_text("".join(rows))
+
+        self.assertIn("is missing", self.call(*collect, out, packages(), code=1))
+        for file, source in files.items():
+            file.write_text("junk")
+            self.assertIn("damaged", self.call(*collect, out, others, code=1))
+            write_checksums(others)
+            self.assertIn(f"{file.name} lacks quorate", self.call(*collect, out, others, code=1))
+            shutil.copy(source, file)
+        write_checksums(others)
         self.call(*collect, out, others, packages())
         self.assertEqual(self.call("sh", "-c", "cd out && sha256sum --check SHA256SUMS").count(": OK"), 10)
 
