@@ -3,8 +3,8 @@
 //! Each command looks at the machines first, shows what it would do, and then does only what is missing. So any of them can be
 //! repeated after a failure. Two rules hold throughout:
 //!
-//! * An id that may have voted never gets a new store ([`inventory::Node::may_have_voted`]).
-//! * A working member is restarted only while all others work ([`members::Members::require_others`]).
+//! * An id that may have voted never gets a new store (`inventory::Node::may_have_voted`).
+//! * A working member is restarted only while all others work (`members::Members::require_others`).
 
 mod apply;
 mod certificates;

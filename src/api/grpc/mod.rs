@@ -150,7 +150,7 @@ async fn assemble(
     Ok(Api { routes, health })
 }
 
-/// Sets what `grpc.health.v1` answers: a node serves while it is [`Standing::Current`].
+/// Sets what `grpc.health.v1` answers: a node serves while it is [`crate::standing::Standing::Current`].
 pub async fn set_health(health: &HealthReporter, serving: bool) {
     let status = if serving {
         ServingStatus::Serving
