@@ -17,6 +17,14 @@ user = { shows = "three", run = "cat $QUORATE_PROGRAMS/quorated >> target/calls"
 [build]
 shows = "four"
 run = "echo build >> target/calls; bin=$CANDIDATE/linux-$(uname -m)/bin; mkdir -p $bin; cp target/compiled $bin/quorated"
+builds = true
+"""
+MAC = """
+[mac]
+shows = "five"
+run = "echo mac >> target/calls; mkdir -p $CANDIDATE/macos/bin; echo for a Mac > $CANDIDATE/macos/bin/quoratectl"
+builds = true
+packaged = true
 """
 ALL = ["build", "good", "picky", "program"]
 
@@ -89,6 +97,19 @@ class Proof(unittest.TestCase):
         shutil.rmtree(self.root / "target/candidate")
         self.assertEqual(self.release("build"), (0, ["build"]))
         self.assertEqual(self.release(), (0, ["picky"]))
+
+    def test_another_machine_need_not_compile_the_other_platforms_again(self):
+        self.write(".ci/release.toml", PARTS + MAC)
+        self.commit("platforms")
+        checksum = hashlib.sha256(b"for a Mac\n").hexdigest()
+        self.assertEqual(self.release("mac"), (0, ["build", "mac"]))
+        shutil.rmtree(self.root / "target/candidate")
+        self.assertEqual(self.release(), (0, ALL))
+        self.assertIn(checksum, self.page())
+        self.write("target/compiled", "other\n")
+        self.release("build")
+        self.assertNotIn(checksum, self.page())
+        self.assertEqual(self.release(), (0, ["other", "mac"]))
 
     def test_no_result_is_carried_over_to_other_programs(self):
         self.release()
