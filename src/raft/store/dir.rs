@@ -120,21 +120,29 @@ pub fn create_store(dir: &Path, cluster: &ClusterId, node: NodeId) -> Result<(),
     {
         return Err(CreateError::Exists(dir.to_owned()));
     }
-    Engine::create(&dir.join(LOG)).map_err(io)?;
-    MetaFile::create(&dir.join(META)).map_err(io)?;
-    // The identity is written last. A directory without one is not a store, so a power cut leaves no partial store.
-    files::sync_dir(dir).map_err(io)?;
-    files::replace(
-        &dir.join(IDENTITY),
+    // Of two processes only one gets past this, so the files below are its own.
+    fs::create_dir(dir.join(LOG)).map_err(io)?;
+    write_store(
+        dir,
         &write_identity(cluster, node, StoreKey(rand::random())),
     )
-    .map_err(io)?;
-    files::sync_dir(
-        dir.parent()
-            .filter(|p| !p.as_os_str().is_empty())
-            .unwrap_or(Path::new(".")),
-    )
+    .inspect_err(|_| {
+        // The disk may be full. The next attempt would take what is left for a store.
+        let _ = fs::remove_file(dir.join(IDENTITY));
+        let _ = fs::remove_file(dir.join(META));
+        let _ = fs::remove_dir_all(dir.join(LOG));
+    })
     .map_err(io)
+}
+
+fn write_store(dir: &Path, identity: &[u8]) -> io::Result<()> {
+    Engine::create(&dir.join(LOG))?;
+    MetaFile::create(&dir.join(META))?;
+    // The identity is written last. A directory without one is not a store, so a power cut leaves no partial store.
+    files::sync_dir(dir)?;
+    files::replace(&dir.join(IDENTITY), identity)?;
+    let parent = dir.parent().filter(|p| !p.as_os_str().is_empty());
+    files::sync_dir(parent.unwrap_or(Path::new(".")))
 }
 
 /// A directory that this process has locked, with its identity.

@@ -236,6 +236,21 @@ async fn a_missing_store_is_never_created_on_start() {
 }
 
 #[tokio::test]
+async fn a_store_whose_creation_has_failed_can_be_created_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let obstacle = dir.path().join(IDENTITY).with_extension("new");
+    fs::create_dir(&obstacle).unwrap();
+    assert!(matches!(
+        create_store(dir.path(), &cluster(), 1),
+        Err(CreateError::Io { .. })
+    ));
+
+    fs::remove_dir(obstacle).unwrap();
+    create_store(dir.path(), &cluster(), 1).unwrap();
+    open(dir.path()).unwrap();
+}
+
+#[tokio::test]
 async fn after_an_error_the_log_refuses_entries() {
     let dir = TestStore::new();
     let mut store = dir.open();
