@@ -19,6 +19,7 @@
             [jepsen.quorate.workload.register :as register]
             [jepsen.quorate.workload.sets :as sets]
             [jepsen.random :as rand]
+            [jepsen.store :as store]
             [jepsen.tests :as tests]))
 
 (def workloads
@@ -114,5 +115,13 @@
    [nil "--binaries DIR" "The directory of quorated and quoratectl" :default "../target/debug"]
    [nil "--old-binaries DIR" "The programs with which the nodes begin, for the nemesis upgrade"]])
 
+(defn- yielding
+  "Jepsen deletes and creates links such as store/latest. If another run creates one in between, that one stays."
+  [update-link!]
+  (fn [test link]
+    (try (update-link! test link)
+         (catch java.nio.file.FileAlreadyExistsException _ nil))))
+
 (defn -main [& args]
+  (alter-var-root #'store/update-symlink! yielding)
   (cli/run! (merge (cli/single-test-cmd {:test-fn quorate-test :opt-spec options}) (cli/serve-cmd)) args))
