@@ -31,8 +31,10 @@ fn disaster([application, table, leader]: [u64; 3], needs_table: bool) -> String
     let lines = lines
         .map(|(at, event)| format!("{} {event}\n", super::script::Seconds(at)))
         .concat();
+    // The gate counts until the verdict. While the table lives, the stated loss counts on until the decision.
+    let loss = if table > outage { "5.25" } else { "5.001" };
     format!(
-        "service app table=yes max_replication_lag=5s interval=2s timeout=1s\n{lines}until loss app below 5.001"
+        "service app table=yes max_replication_lag=5s interval=2s timeout=1s\n{lines}until loss app below {loss}"
     )
 }
 
