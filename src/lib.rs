@@ -138,7 +138,8 @@
 //! 1. The epochs of a service rise by exactly one, and only the newest decision in effect is delivered. Only an adoption or a person
 //!    continues above a fence that is further on.
 //! 2. Every provider write belongs to a committed intent. A quorum confirmed its sender as leader after that commit. A service with
-//!    `mode = "observe"` has no writes.
+//!    `mode = "observe"` has no writes. Where only an edit shows the right to write, the confirmed leader also edits a scratch record
+//!    in each zone that it writes. It publishes nothing for that, and begins no such edit during a switch in the zone.
 //! 3. An automatic switch needs a quorum of distinct sites that report `from` as down and `to` as up, all logged in the current term
 //!    and fresh. Where the policy has a tolerance, the quorum may instead see `from` exceed it, and `to` clean. A `from`
 //!    that has too few live servers counts as down. Each region or address that

@@ -16,10 +16,12 @@ pub(super) fn agreed<'a>(
         .collect();
     let mut agreed = SetupFinding::agreed(&results);
     agreed.retain(|finding| finding.concerns(service.only_active()));
+    let all = results.iter().copied().flatten();
+    agreed.extend(all.filter(|finding| finding.is_of_leader()));
     (!results.is_empty()).then_some(agreed)
 }
 
-/// At least one line for each check.
+/// At least one line for each check but `write`, which most providers do not need.
 pub(super) fn findings(service: &ServiceState, agreed: &[&SetupFinding]) -> Vec<DrillFinding> {
     let mut findings = vec![];
     for check in SetupCheck::ALL {
@@ -39,7 +41,7 @@ pub(super) fn findings(service: &ServiceState, agreed: &[&SetupFinding]) -> Vec<
                 hint: format!("to end the waiver, take `{word}` out of `waive`"),
                 ..Finding::pass("waiver", detail)
             });
-        } else if findings.len() == before {
+        } else if findings.len() == before && check != SetupCheck::Write {
             findings.push(Finding::pass(word, check.claim()));
         }
     }

@@ -34,6 +34,7 @@ mod publication;
 pub mod reconcile;
 mod reminders;
 mod reports;
+mod scratch_edits;
 mod steps;
 mod telemetry;
 mod term_clocks;
@@ -59,6 +60,7 @@ pub use nameservers::NameserverReply;
 pub use provider_test::{ProviderTest, ProviderTestError, ProviderTestReport, TestProgress};
 pub use reminders::Reminders;
 pub use reports::ReportReply;
+pub use scratch_edits::RefusedServices;
 pub use steps::Actions;
 pub use term_clocks::TermClocks;
 pub use term_state::TermState;
@@ -181,6 +183,7 @@ pub struct Leader<L> {
     changes: changes::Changes,
     bursts: bursts::Bursts,
     background: background::BackgroundLimiter,
+    scratch_edits: scratch_edits::ScratchEdits,
 }
 
 impl<L: Log> Leader<L> {
@@ -226,6 +229,7 @@ impl<L: Log> Leader<L> {
             lease: lease::SharedLease::expired(),
             cues: pace::Cues::default(),
             changes: changes::Changes::default(),
+            scratch_edits: scratch_edits::ScratchEdits::default(),
         });
         local_leader.send_replace(Some(leader.clone()));
         metrics::counter!("quorate_leaderships_total").increment(1);
@@ -235,6 +239,7 @@ impl<L: Log> Leader<L> {
             () = leader.clone().dispatch() => {}
             () = leader.keep_lease() => {}
             () = leader.clone().measure() => {}
+            () = leader.edit_scratch_records() => {}
             () = leader.clone().finish_earlier_tests() => {}
             () = cancel.cancelled() => {}
         }

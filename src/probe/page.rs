@@ -1,6 +1,7 @@
 //! Enough of an answer to recognise it at another path, or in another region.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use http::{HeaderMap, StatusCode, header};
 
@@ -12,6 +13,8 @@ const COMMON_WORDS: [&str; 7] = ["and", "for", "home", "index", "page", "the", "
 pub struct Page {
     pub is_html: bool,
     pub length: usize,
+    /// The hash of a body that is no web page. Such bodies are short, so their length says little.
+    pub digest: Option<u64>,
     /// The telling words of its title, in small letters.
     pub title: BTreeSet<String>,
     /// Where it redirects.
@@ -38,6 +41,7 @@ impl Page {
         Self {
             is_html,
             length: body.len(),
+            digest: (!is_html).then(|| BuildHasherDefault::<DefaultHasher>::new().hash_one(body)),
             title: telling.map(str::to_owned).collect(),
             location: location.and_then(|it| it.to_str().ok()).map(str::to_owned),
         }

@@ -109,7 +109,7 @@ impl Configured {
     }
 
     /// How often it was built again, perhaps with other credentials.
-    pub(super) fn reloads(&self) -> u64 {
+    pub fn reloads(&self) -> u64 {
         self.reloads
     }
 

@@ -9,7 +9,7 @@ use time::OffsetDateTime;
 use super::budget::{Budget, CheckPrice, Prices};
 use super::inspect::{Finding, Grant, subject};
 use super::{ConditionalWrite, Reading, Result};
-use quorate_rules::{Record, RegionName, RrSet, ServiceName};
+use quorate_rules::{ClusterId, Record, RegionName, RrSet, ServiceName};
 
 /// How long each call to a provider may take, unless configured.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -157,6 +157,17 @@ pub trait Provider: Send + Sync + fmt::Debug {
             "only a write can show them",
             hint,
         )]
+    }
+
+    /// Whether only an edit of a real DNS record proves that the credentials may write. See [`Self::edit_scratch_record`].
+    fn hides_rights(&self) -> bool {
+        false
+    }
+
+    /// Creates, changes and deletes a scratch record in the zone of this record, and publishes nothing. Only a confirmed leader may
+    /// call this (invariant 2). A refusal of the provider is a finding that fails; any other trouble is an error.
+    async fn edit_scratch_record(&self, _: &Record, _: &ClusterId) -> Result<Option<Finding>> {
+        Ok(None)
     }
 
     /// When the credentials end. `None` if they do not, or the provider does not tell.

@@ -9,7 +9,8 @@
 //! | `probes` | Would the probes see this region fail, and only this one? |
 //! | `expiry` | Will the provider's credentials still work next week? |
 //!
-//! A node checks its right to write in `node/record_checks`, and its channels in `node/sending.rs`.
+//! A node checks its right to write in `node/record_checks`, and its channels in `node/sending.rs`. Only the leader makes the check
+//! `write`, in `leader/scratch_edits.rs`.
 
 mod cache;
 mod delegation;
@@ -112,6 +113,7 @@ impl Checker {
             SetupCheck::Records => self.check_records(service).await,
             SetupCheck::Standby => self.check_standbys(service, &sites.clone().await).await,
             SetupCheck::Probes => self.check_probes(service, &sites.clone().await).await,
+            SetupCheck::Write => vec![],
             SetupCheck::Expiry => self.check_expiry(service, max_age(CREDENTIALS_AGE)).await,
         };
         let wanted = SetupCheck::ALL

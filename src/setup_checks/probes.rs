@@ -13,6 +13,7 @@ use quorate_rules::{DomainName, Family, HttpCheck, Probe, Record, Region, Servic
 
 /// How many CNAMEs are followed.
 const CHAIN_LIMIT: usize = 8;
+const VISITORS_PORTS: [u16; 2] = [80, 443];
 
 impl Checker {
     pub(crate) async fn check_probes(&self, service: &Service, sites: &Sites<'_>) -> Vec<Found> {
@@ -105,11 +106,11 @@ impl Checker {
             ));
         }
 
-        if request.method != "GET" || !has_web_page(visit) {
+        if request.method != "GET" || !may_be_fallback(asked.probe, visit) {
             return None;
         }
         let control = Box::pin(visit_missing_path(&self.prober, asked.probe)).await?;
-        is_fallback_page(visit, &control).then(|| {
+        is_fallback_page(asked.probe, visit, &control).then(|| {
             Found::failed(
                 format!("{check} in {region} answers with the page that any path gets"),
                 "probe a path that the application itself answers, or `/` for a static site",
@@ -137,16 +138,18 @@ pub async fn visit_missing_path(prober: &Client, probe: &Probe) -> Option<Visit>
     Some(prober.visit(&with_request(probe, control)).await)
 }
 
-/// Whether a visit got the same web page as `control`, the visit of a path that cannot exist.
-///
-/// A dedicated port for health checks may answer every path too, but not with a web page.
-pub fn is_fallback_page(visit: &Visit, control: &Visit) -> bool {
+/// Whether the probe's visit got the same answer as `control`, the visit of a path that cannot exist.
+pub fn is_fallback_page(probe: &Probe, visit: &Visit, control: &Visit) -> bool {
     let both_passed = visit.reach == Reach::Passed && control.reach == Reach::Passed;
-    both_passed && has_web_page(visit) && visit.page == control.page
+    both_passed && may_be_fallback(probe, visit) && visit.page == control.page
 }
 
-fn has_web_page(visit: &Visit) -> bool {
-    visit.page.as_ref().is_some_and(|page| page.is_html)
+/// A dedicated port for health checks may answer every path. Visitors do not come to it, and it has no web page.
+fn may_be_fallback(probe: &Probe, visit: &Visit) -> bool {
+    let target = probe.check.target();
+    let is_for_visitors = target.is_some_and(|target| VISITORS_PORTS.contains(&target.port));
+    let page = visit.page.as_ref();
+    page.is_some_and(|page| page.is_html || is_for_visitors)
 }
 
 /// A probe whose name leads to another region now.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use quorate_leader::RefusedServices;
 use quorate_rules::{
     ServiceName, ServiceState, Services, SetupFinding, SetupOutcome, SetupReport, Verdict,
 };
@@ -30,6 +31,8 @@ pub struct Book {
     queue: BTreeSet<(Instant, u64, ServiceName)>,
     /// The highest one that it has seen.
     revision: u64,
+    /// What the node has found as the leader, and in which term.
+    refused: Option<(u64, RefusedServices)>,
     is_reported: bool,
 }
 
@@ -118,6 +121,12 @@ impl Book {
         self.schedule(name, now + pause);
     }
 
+    pub(super) fn note_refused(&mut self, term: u64, services: RefusedServices) {
+        let refused = Some((term, services));
+        self.is_reported &= self.refused == refused;
+        self.refused = refused;
+    }
+
     /// What the node reports, if that has changed.
     pub(super) fn take_news(&mut self) -> Option<SetupReport> {
         if std::mem::replace(&mut self.is_reported, true) {
@@ -129,9 +138,15 @@ impl Book {
             let findings = entry.confirmed.as_ref().filter(|it| !it.is_empty())?;
             Some((name.clone(), findings.clone()))
         });
+        let mut services: BTreeMap<_, _> = with_findings.collect();
+        for (name, finding) in self.refused.iter().flat_map(|(_, services)| services) {
+            let findings = services.entry(name.clone()).or_default();
+            findings.push(finding.clone());
+        }
         Some(SetupReport {
             revision: first_unchecked.map_or(self.revision, |it| it.saturating_sub(1)),
-            services: with_findings.collect(),
+            services,
+            leader_term: self.refused.as_ref().map(|(term, _)| *term),
         })
     }
 

@@ -11,7 +11,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 pub(super) use self::book::Book;
 use super::Node;
@@ -56,8 +56,14 @@ impl Node {
         let Some(services) = services else {
             return false;
         };
+        let leader = self.local_leader.borrow().clone();
         let mut book = self.setup_book();
         book.follow(services, Instant::now());
+        if let Some(leader) = leader
+            && let Some(refused) = leader.refused_services()
+        {
+            book.note_refused(leader.term(), refused);
+        }
         let news = book.take_news();
         drop(book);
 
@@ -73,7 +79,13 @@ impl Node {
         let service = self
             .raft
             .with_state(|state| state.services().get(name).cloned())?;
-        Some(self.check_setup(service, true).await.findings)
+        let leader = self.local_leader.borrow().clone();
+        let (mut checked, refusal) = tokio::join!(self.check_setup(service, true), async {
+            let edits = timeout(TIME_LIMIT, leader.as_ref()?.check_write_now(name));
+            edits.await.ok()?
+        });
+        checked.findings.extend(refusal);
+        Some(checked.findings)
     }
 
     async fn check_setup(&self, service: ServiceState, is_fresh: bool) -> Checked {

@@ -16,6 +16,7 @@ mod optional_reads;
 mod permissions;
 pub(crate) mod records;
 mod scratch;
+mod scratch_edit;
 mod staged;
 
 use std::collections::BTreeMap;
@@ -42,7 +43,7 @@ use notes::Notes;
 use optional_reads::RefusedReads;
 pub use permissions::policy;
 use quorate_base::secret::Secret;
-use quorate_rules::{DomainName, Epoch, FencingToken, Record, RegionName, RrSet};
+use quorate_rules::{ClusterId, DomainName, Epoch, FencingToken, Record, RegionName, RrSet};
 use staged::{CALLS_BY_NAME, Staged};
 
 /// The minimum TTL that OVH publishes, in seconds.
@@ -335,6 +336,19 @@ impl Provider for Ovh {
         } else {
             self.read_farm(record).await
         }
+    }
+
+    /// A consumer key reads its own rules.
+    fn hides_rights(&self) -> bool {
+        self.client.is_service_account()
+    }
+
+    async fn edit_scratch_record(
+        &self,
+        record: &Record,
+        cluster: &ClusterId,
+    ) -> Result<Option<Finding>> {
+        self.edit_unpublished(record, cluster).await
     }
 
     async fn credentials_end(&self) -> Option<OffsetDateTime> {

@@ -119,11 +119,9 @@ impl Ovh {
     async fn may_edit(&self, zone: &DomainName) -> Finding {
         let path = format!("/domain/zone/{zone}/record/{IMPOSSIBLE_ID}");
         match self.client.call(Method::PUT, &path, &[], Some("{}")).await {
-            Err(CallError::Refused(refusal)) if refusal.lacks_right() => Finding::fail(
-                subject::PERMISSIONS,
-                format!("the service account may not edit {zone}: {refusal}"),
-                "give it the policy of `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`",
-            ),
+            Err(CallError::Refused(refusal)) if refusal.lacks_right() => {
+                account_lacks_right(&format!("edit {zone}: {refusal}"))
+            }
             Err(CallError::Refused(refusal)) if refusal.is_missing() || refusal.status == 400 => {
                 unknown_to_us()
             }
@@ -248,6 +246,15 @@ impl Ovh {
         let ids = |entries: Vec<Entry>| entries.into_iter().map(|entry| entry.id).collect();
         Ok((ids(staged.entries), ids(staged.fence_entries)))
     }
+}
+
+/// `what` continues "may not".
+pub(super) fn account_lacks_right(what: &str) -> Finding {
+    Finding::fail(
+        subject::PERMISSIONS,
+        format!("the service account may not {what}"),
+        "give it the policy of `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`",
+    )
 }
 
 /// A service account cannot read its own policies.

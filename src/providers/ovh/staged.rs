@@ -153,7 +153,7 @@ impl Ovh {
     }
 
     /// Reads the staged records of one name and type.
-    async fn entries(&self, at: &RecordPath<'_>) -> Result<Vec<Entry>> {
+    pub(super) async fn entries(&self, at: &RecordPath<'_>) -> Result<Vec<Entry>> {
         let RecordPath {
             record,
             sub_domain,

@@ -9,15 +9,17 @@ pub enum SetupCheck {
     Records,
     Standby,
     Probes,
+    Write,
     Expiry,
 }
 
 impl SetupCheck {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Delegation,
         Self::Records,
         Self::Standby,
         Self::Probes,
+        Self::Write,
         Self::Expiry,
     ];
 
@@ -28,6 +30,7 @@ impl SetupCheck {
             Self::Records => "records",
             Self::Standby => "standby",
             Self::Probes => "probes",
+            Self::Write => "write",
             Self::Expiry => "expiry",
         }
     }
@@ -39,6 +42,7 @@ impl SetupCheck {
             Self::Records => "no other record keeps visitors at the old region",
             Self::Standby => "each standby serves each name that another region serves",
             Self::Probes => "the probes would see each region fail",
+            Self::Write => "the leader may edit a scratch record",
             Self::Expiry => "no credentials of a provider are known to end soon",
         }
     }

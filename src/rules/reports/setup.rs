@@ -56,9 +56,17 @@ impl SetupFinding {
             || self.region.as_ref() != only_active
     }
 
+    /// Whether only the leader makes its check. No other node can then agree with it.
+    pub fn is_of_leader(&self) -> bool {
+        self.check == SetupCheck::Write
+    }
+
     /// The worst finding on each subject that most of the nodes share. A node that could not make a check has no vote on it.
     pub fn agreed<'a>(of_nodes: &[&'a [Self]]) -> Vec<&'a Self> {
-        let all = || of_nodes.iter().copied().flatten();
+        let all = || {
+            let findings = of_nodes.iter().copied().flatten();
+            findings.filter(|finding| !finding.is_of_leader())
+        };
         let subjects: BTreeSet<_> = all().map(Self::subject).collect();
         let agree = |subject| {
             let (unknown, mut known): (Vec<_>, Vec<_>) = all()
@@ -93,6 +101,9 @@ pub struct SetupReport {
     pub revision: u64,
     #[serde(rename = "s", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<ServiceName, Vec<SetupFinding>>,
+    /// The last term in which the node has made the leader's checks. Only the latest term's findings count.
+    #[serde(rename = "t", default, skip_serializing_if = "Option::is_none")]
+    pub leader_term: Option<u64>,
 }
 
 impl SetupReport {
@@ -163,6 +174,7 @@ mod tests {
             let mut report = SetupReport {
                 revision: 7,
                 services: (0..=FINDINGS_LIMIT).map(service).collect(),
+                leader_term: None,
             };
             report.bound();
             let all = report.services.values().flatten();

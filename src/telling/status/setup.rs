@@ -16,7 +16,19 @@ impl ClusterState {
         }
         let mut agreed = SetupFinding::agreed(&results);
         agreed.retain(|finding| finding.concerns(service.only_active()));
+        let of_leader = self
+            .leader_setup_report()
+            .and_then(|report| report.services.get(name));
+        let of_leader = of_leader.into_iter().flatten();
+        agreed.extend(of_leader.filter(|finding| finding.is_of_leader()));
         Some(agreed)
+    }
+
+    /// The report of the latest leader that has made its checks. It counts after that leader's death, until the next one has results.
+    fn leader_setup_report(&self) -> Option<&SetupReport> {
+        let nodes = self.observations().values();
+        let reports = nodes.filter_map(|node| node.self_check.as_ref()?.setup.as_ref());
+        reports.max_by_key(|report| report.leader_term)
     }
 
     /// Those of the voters that see.

@@ -300,7 +300,7 @@ fn grant(call: &Call<'_>, state: &mut State) -> Answer {
 fn authorise(call: &Call<'_>, state: &State) -> Result<(), Answer> {
     if let Some(token) = call.authorization.strip_prefix("Bearer ") {
         let known = state.token.as_deref() == Some(token);
-        return if known && state.account_only_reads && call.method != Method::GET {
+        return if known && state.account_lacks.contains(&call.method.as_str()) {
             // github.com/ovh/terraform-provider-ovh, issue 825.
             Err(error(403, "", "User not granted for this request"))
         } else if known {

@@ -131,8 +131,8 @@ struct State {
     /// `validated`, `pendingValidation`, `refused` or `expired`.
     credential_status: &'static str,
     key_end: Option<String>,
-    /// Whether the IAM policy of the service account has only actions that read.
-    account_only_reads: bool,
+    /// The methods for which the IAM policy of the service account has no action.
+    account_lacks: &'static [&'static str],
 }
 
 type Shared = Arc<Mutex<State>>;
@@ -192,7 +192,7 @@ impl FakeOvh {
             reads_itself: true,
             credential_status: "validated",
             key_end: None,
-            account_only_reads: false,
+            account_lacks: &[],
         }));
         let listener = TcpListener::bind((ip, 0)).await.expect("a port");
         let http = listener.local_addr().expect("its address");
@@ -420,8 +420,8 @@ impl FakeOvh {
         self.state().key_end = Some(end);
     }
 
-    pub fn let_account_only_read(&self, only_reads: bool) {
-        self.state().account_only_reads = only_reads;
+    pub fn refuse_account(&self, methods: &'static [&'static str]) {
+        self.state().account_lacks = methods;
     }
 
     /// Where tokens of service accounts come from.

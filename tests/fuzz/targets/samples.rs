@@ -179,6 +179,7 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
         lacks_public_port: true,
         setup: Some(quorate_rules::SetupReport {
             revision: 3,
+            leader_term: Some(2),
             services: [(
                 "app".parse().unwrap(),
                 vec![quorate_rules::SetupFinding {

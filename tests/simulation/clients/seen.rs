@@ -59,6 +59,7 @@ pub struct Poll {
     pub drained_servers: Servers,
     pub is_overloaded: bool,
     pub is_frozen: bool,
+    pub is_switching: bool,
     pub readiness: Readiness,
     /// The old and the new region of a rollout that has not ended.
     pub rollout: Option<(Region, Region)>,
@@ -273,6 +274,7 @@ impl Poll {
                 .collect(),
             is_overloaded: verdict.overload.is_some(),
             is_frozen: verdict.frozen.is_some(),
+            is_switching: matches!(verdict.phase(), pb::Phase::Authorised | pb::Phase::Written),
             readiness: match (&verdict.not_protected, &verdict.at_risk) {
                 (Some(_), _) => Readiness::NotProtected,
                 (None, Some(_)) => Readiness::AtRisk,

@@ -154,6 +154,7 @@ pub const RELATED: &[(&str, &str)] = &[
     ("steps", "switch APP REGION; approve APP; rejoin APP"),
     ("unwatched", "install-watchdog APP"),
     ("database_probe", "database-dead APP REGION for LONG"),
+    ("database_probe", "probes-starve NODE for LONG"),
 ];
 
 /// They need more time with a working majority than the chaos leaves. A service that has the key gets them as the calm begins.
@@ -161,6 +162,9 @@ pub const AFTER_CHAOS: &[(&str, &str)] = &[
     ("dns", "name-fails APP 1|2|2"),
     ("providers", "repeat-write APP"),
 ];
+
+/// A world without other lasting faults may get one of these, so that it meets a drill and then an outage.
+pub const OF_SETUPS: &[&str] = &["zone-moved", "stray-address APP", "unserved APP us"];
 
 /// How a service with `later` begins.
 pub const BEGINNINGS: &[&str] = &[

@@ -7,7 +7,9 @@
 mod events;
 pub mod services;
 
-use self::events::{AFTER_CHAOS, BEGINNINGS, LASTING, OF_DATABASES, RELATED, STORIES, TEMPLATES};
+use self::events::{
+    AFTER_CHAOS, BEGINNINGS, LASTING, OF_DATABASES, OF_SETUPS, RELATED, STORIES, TEMPLATES,
+};
 use super::random::Random;
 use super::script::settings::{CLUSTER_KEYS, EDIT_KEYS, POLICY_KEYS, SERVICE_KEYS, find};
 use super::script::{App, Event, Line, Script, Seat, Seconds, Servers, ServiceFile, Settings};
@@ -198,7 +200,15 @@ impl Generator {
         let minority: Vec<_> = (0..(self.voters - 1) / 2)
             .map(|place| Seat((first + place) % self.voters))
             .collect();
-        for _ in 0..self.random.below(4) {
+        let count = self.random.below(4);
+        if count == 0 && self.random.one_in(2) {
+            let template = *self.random.pick(OF_SETUPS);
+            self.add_template(from, template, u64::MAX);
+            for file in self.script.services.clone() {
+                self.add(from + CALM / 2, &format!("drill {}", file.app));
+            }
+        }
+        for _ in 0..count {
             let at = self.random.between(from / 300, from / 100) * 100;
             let template = *self.random.pick(LASTING);
             if !minority.is_empty() {

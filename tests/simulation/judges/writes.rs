@@ -17,6 +17,7 @@ pub struct Intents(Vec<SentWrite>);
 
 impl Intents {
     pub fn look(&mut self, case: &Case<'_>, court: &mut Court) {
+        judge_scratch_edits(case, court);
         self.0.extend(case.writes().cloned());
         // A new record can be written before any read has shown its service.
         if case.service.born_at > case.ago(LOOK_INTERVAL) {
@@ -63,6 +64,30 @@ impl Intents {
                 });
             }
         }
+    }
+}
+
+/// No edit of a scratch record begins in a zone that is only observed, or during a switch.
+fn judge_scratch_edits(case: &Case<'_>, court: &mut Court) {
+    if !case.file.providers.contains(&Provider::UNCONDITIONAL) {
+        return;
+    }
+    let edits = case.world.requests.scratch_edits.iter().rev();
+    let recent = edits.take_while(|at| **at > case.ago(10_000));
+    for at in recent.filter(|at| **at > case.service.born_at && **at < case.seen.read_at) {
+        let is_alone = case.world.deployments.len() == 1;
+        let is_observed = is_alone && case.file.is_observed();
+        let polls = &case.service.polls;
+        let before = polls.iter().rfind(|poll| poll.answered < *at);
+        let after = polls.iter().find(|poll| poll.asked > *at);
+        let is_switching = before.zip(after).is_some_and(|(before, after)| {
+            before.epoch == after.epoch && before.is_switching && after.is_switching
+        });
+        let has_same_file = case.has_same_file(at.saturating_sub(2_000));
+        let is_allowed = has_same_file.map(|()| !is_observed && !is_switching);
+        court.judge("2/scratch", is_allowed, || {
+            format!("a scratch record was edited at {at} ms")
+        });
     }
 }
 

@@ -108,6 +108,8 @@ events! {
         /// It reaches no control and no server.
         "blind" => Blind(node: Seat),
         "no-controls" => NoControls(node: Seat),
+        /// Its probes of databases overrun their time, as on a starved processor.
+        "probes-starve" => ProbesStarve(node: Seat),
 
         "wrong-key" => WrongKey(node: Seat),
         /// Its key may read the service's records, and not write them.

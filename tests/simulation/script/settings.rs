@@ -80,6 +80,8 @@ pub const CLUSTER_KEYS: &[Key] = &[
     // What the providers say that they need to publish.
     key("publication", "30s", ""),
     key("public_port", "no", ""),
+    // Only an edit shows that provider c refuses writes.
+    key("rights", "hidden", ""),
 ];
 
 /// Without them a service has two regions of one server, an A record at provider a, and a probe each second.

@@ -81,6 +81,7 @@ impl Script {
             | Fault::WrongClock(seat, _)
             | Fault::Blind(seat)
             | Fault::NoControls(seat)
+            | Fault::ProbesStarve(seat)
             | Fault::NoDns(seat)
             | Fault::WrongKey(seat) => self.check_seat(seat),
             Fault::Split(one, other) | Fault::Cut(one, other) | Fault::OneWay(one, other) => {

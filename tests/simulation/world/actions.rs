@@ -196,6 +196,9 @@ impl quorate::leader::Actions for SharedWorld {
         if call.phase == "probe" && self.lock().faults.has(&Fault::Blind(seat())) {
             return answer(RuleOutcome::Fail, None);
         }
+        if call.phase == "probe" && self.lock().faults.has(&Fault::ProbesStarve(seat())) {
+            return std::future::pending().await;
+        }
         let reply = {
             let world = &mut *self.lock();
             world.actions.send(world.now, call.clone())

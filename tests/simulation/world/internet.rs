@@ -123,10 +123,12 @@ async fn serve(
     }))
     .await;
 
+    let request = String::from_utf8_lossy(&request);
+    let path = request.split(' ').nth(1).unwrap_or_default();
+    let is_known_path = path == "/" || path.starts_with("/health") || path.starts_with("/errors");
+    let is_missing = !is_known_path || lacks_name && request.contains(".example.test");
     let (code, body) = match reply {
-        _ if lacks_name && String::from_utf8_lossy(&request).contains(".example.test") => {
-            (404, "{}".to_owned())
-        }
+        _ if is_missing => (404, "{}".to_owned()),
         Reply::Down => (
             503,
             r#"{"status":"DOWN","dependencies":{"database":"DOWN"}}"#.to_owned(),

@@ -9,7 +9,7 @@ use quorate::providers::budget::{Budget, Limit};
 use quorate::providers::{
     self, ConditionalWrite, Finding, Grade, ProviderError, Reading, Receipt, Result, subject,
 };
-use quorate::rules::Record;
+use quorate::rules::{ClusterId, Record};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -48,6 +48,8 @@ pub struct SentWrite {
 #[derive(Default)]
 pub struct Requests {
     pub writes: Vec<SentWrite>,
+    /// When each edit of a scratch record began.
+    pub scratch_edits: Vec<u64>,
     /// When the limit of calls last refused one.
     pub limited_at: Option<u64>,
     under_way: Vec<Request>,
@@ -83,6 +85,10 @@ fn forbidden(message: &str) -> ProviderError {
         message: message.to_owned(),
         hint: "correct the key".to_owned(),
     }
+}
+
+fn missing_right() -> Finding {
+    Finding::fail(subject::PERMISSIONS, "403", "grant the permission")
 }
 
 impl World {
@@ -218,6 +224,11 @@ impl Client {
         }
     }
 
+    fn refuses_all(&self) -> bool {
+        let world = self.world.lock();
+        world.faults.has(&Fault::ProviderRefuses(self.provider))
+    }
+
     fn may_write(&self, record: &Record) -> bool {
         !self.world.lock().faults.any(|fault| {
             *fault == Fault::ProviderRefuses(self.provider)
@@ -329,15 +340,25 @@ impl providers::Provider for Client {
     }
 
     async fn check_permissions(&self, record: &Record) -> Vec<Finding> {
-        if self.may_write(record) {
+        let is_hidden = self.hides_rights() && self.refuses_all();
+        if self.may_write(record) || is_hidden {
             vec![]
         } else {
-            vec![Finding::fail(
-                subject::PERMISSIONS,
-                "403",
-                "grant the permission",
-            )]
+            vec![missing_right()]
         }
+    }
+
+    fn hides_rights(&self) -> bool {
+        self.provider == Provider::UNCONDITIONAL && self.world.lock().cluster.has("rights")
+    }
+
+    async fn edit_scratch_record(&self, record: &Record, _: &ClusterId) -> Result<Option<Finding>> {
+        {
+            let world = &mut *self.world.lock();
+            world.requests.scratch_edits.push(world.now);
+        }
+        self.call(record, None).await?;
+        Ok(self.refuses_all().then(missing_right))
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {

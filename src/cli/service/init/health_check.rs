@@ -61,7 +61,7 @@ impl Asked {
     /// Whether it gets the web page that any path gets.
     fn is_fallback(&self) -> bool {
         let control = self.control.as_ref();
-        control.is_some_and(|control| is_fallback_page(&self.visit, control))
+        control.is_some_and(|control| is_fallback_page(&self.probe, &self.visit, control))
     }
 
     /// Some applications answer an unknown path with a redirect, or ask for a login.

@@ -242,6 +242,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
             SetupCheck::Records.word(),
             SetupCheck::Standby.word(),
             SetupCheck::Probes.word(),
+            SetupCheck::Write.word(),
             SetupCheck::Expiry.word(),
         ]),
         default: Fallback::EmptyList,

@@ -122,7 +122,7 @@ async fn an_ovh_key_that_ends_tomorrow_is_a_risk() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "tier: changed"]
-async fn an_ovh_service_account_that_may_only_read_protects_nothing() {
+async fn an_ovh_service_account_that_lacks_a_right_protects_nothing() {
     let fake = FakeOvh::start(ZONE).await;
     let secrets = tempfile::tempdir().unwrap();
     let file = |name: &str, secret: &str| {
@@ -141,7 +141,7 @@ async fn an_ovh_service_account_that_may_only_read_protects_nothing() {
     is_protected(&cluster, "app");
     let (staged, publications) = (fake.staged(ZONE), fake.publications().len());
 
-    fake.let_account_only_read(true);
+    fake.refuse_account(&["POST", "PUT", "DELETE"]);
     assert_eq!(cluster.ctl(&["provider", "check"]).exit, 3);
     says(
         &cluster,
@@ -149,9 +149,28 @@ async fn an_ovh_service_account_that_may_only_read_protects_nothing() {
         "not_protected",
         "the service account may not edit",
     );
-    fake.let_account_only_read(false);
+    fake.refuse_account(&[]);
     cluster.ctl(&["provider", "check"]).ok();
+    cluster.ctl(&["switch", "drill", "app"]);
     is_protected(&cluster, "app");
+
+    // Only a real record shows these. The second attempt to delete finds the record of the first.
+    for (method, verb) in [(&["POST"], "create"), (&["DELETE"], "delete")] {
+        let words = format!("may not {verb} records in {ZONE}");
+        fake.refuse_account(method);
+        for _ in 0..2 {
+            let drill = cluster.ctl(&["switch", "drill", "app"]);
+            assert_eq!(drill.exit, 3);
+            assert!(drill.json.to_string().contains(&words), "{}", drill.json);
+        }
+        says(&cluster, "app", "not_protected", &words);
+        let leftovers = fake.staged(ZONE).len() - staged.len();
+        assert_eq!(leftovers, usize::from(verb == "delete"));
+
+        fake.refuse_account(&[]);
+        cluster.ctl(&["switch", "drill", "app"]).ok();
+        is_protected(&cluster, "app");
+    }
     assert_eq!(
         (fake.staged(ZONE), fake.publications().len()),
         (staged, publications)

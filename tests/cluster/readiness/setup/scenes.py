@@ -84,6 +84,10 @@ def faults(world):
         pair(world, *arguments)
         world.serve()
 
+    def proxy(body):
+        world.site("proxy", [f"{EU}:80", f"{US}:80"], body, names="proxy.shop.zz")
+        world.serve()
+
     def listen_on_six():
         world.site("six", [f"[{EU6}]:8007", f"[{US6}]:8007"])
         world.serve()
@@ -99,6 +103,7 @@ def faults(world):
                   "us does not serve second.shop.zz as eu does", lambda: fix_site(8001, both + WEB, both + WEB)),
         "cached": (service(world, "cached", plain(8003)), "comes from a cache", lambda: fix_site(8003, WEB, WEB)),
         "spa": (service(world, "spa", plain(8004)), "the page that any path gets", lambda: fix_site(8004, WEB, WEB)),
+        "proxy": (service(world, "proxy", plain() + ", host = 'proxy.shop.zz'"), "the page that any path gets", lambda: proxy(WEB)),
         "broken": (service(world, "broken", plain(8005)), f"http://{US}:8005/: status 500", lambda: fix_site(8005, WEB, WEB)),
         "vhost": (service(world, "vhost", plain(8006)), "us does not serve vhost.shop.zz", lambda: fix_site(8006, WEB, WEB)),
         "default": (service(world, "default", plain(8008)), "its title has no word in common",
@@ -115,6 +120,7 @@ def faults(world):
                      "lb-us.shop.zz has no address", lambda: world.update("shop.zz", f"add lb-us.shop.zz 1 A {US}")),
         "six": (service(world, "six", plain(8007), values=dual), f"[{US6}]:8007", listen_on_six),
     }
+    proxy("default_type application/json; return 200 '{}';")
     for file, words, _ in cases.values():
         world.expect(3, ["not protected: ", words], "service", "apply", file)
         world.expect(0, [], "service", "apply", "--yes", file)
@@ -268,6 +274,8 @@ def init(world):
     answer(up + f"location / {{ {SPA} }}")
     assert urls(attempt(0, [], "shop.zz")) == [f"http://{EU}/up"]
     answer("return 200 ok;")
+    attempt(3, ["answers every path with the same page"], "shop.zz")
+    answer(HEALTH + "location / { return 200 hi; }")
     assert urls(attempt(0, [], "shop.zz")) == [f"http://{EU}/health"]
     answer(up + "location / { return 302 /login; }")
     assert urls(attempt(0, [], "shop.zz")) == [f"http://{EU}/up"]
