@@ -61,6 +61,9 @@
 //! | What proves that a leader still leads? | `raft/read_index.rs` |
 //! | Who leads when the leader is lost, and how soon? | `raft/election.rs` |
 //! | Why is a slow disk or link not taken for a dead one? | `raft/pace.rs`; why opinions stay fresh: `leader/reports.rs` |
+//! | What if a link works only in part, or a clock is wrong? | `raft/links.rs`, `raft/large_packets.rs`; `base/runtime/wall_clock.rs` |
+//! | Why does a calm cluster write so little? | `node/reporter.rs` aligns the reports, and `leader/reports.rs` logs them together |
+//! | Which program runs first when many are slow? | `base/process/queue.rs` |
 //! | What keeps a change of members from losing the quorum? | `raft/quorum_check.rs` |
 //! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `rules/state/restore.rs` |
 //! | What does a rollout wait for, and when does traffic return? | `rules/plan/rollout.rs`; `leader/guards.rs` asks the guards |

@@ -21,6 +21,7 @@ use self::program::Program;
 use self::question::Question;
 use self::redaction::Redaction;
 use self::reply::{Ending, Reply};
+use quorate_base::process::{Purpose, with_purpose};
 use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, Value};
 use quorate_rules::{ActionAnswer, ActionCall, ActionName, ClusterId, human_duration};
@@ -77,16 +78,30 @@ impl Definitions {
     /// It ends within the call's timeout. Only the program of a probe gets more time.
     pub async fn call(&self, cluster: &ClusterId, call: &ActionCall) -> ActionAnswer {
         match self.0.get(&call.action) {
-            Some(definition) => definition
-                .call(cluster, call)
-                .await
-                .into_answer(&definition.redaction),
+            Some(definition) => {
+                let reply = with_purpose(purpose_of(call), definition.call(cluster, call));
+                reply.await.into_answer(&definition.redaction)
+            }
             None => {
                 let why = format!("the node file has no [action.{}]", call.action);
                 Reply::new(Ending::Unknown, why).into_answer(&Redaction::default())
             }
         }
     }
+}
+
+fn purpose_of(call: &ActionCall) -> Purpose {
+    if call.is_run {
+        return Purpose::Switch;
+    }
+    let ActionCall {
+        service,
+        phase,
+        action,
+        to,
+        ..
+    } = call;
+    Purpose::Check(format!("{service} {phase} {action} {to}"))
 }
 
 impl Definition {

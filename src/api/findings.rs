@@ -73,6 +73,9 @@ pub(crate) fn is_own_disk_at_fault(members: &ListMembersResponse) -> bool {
 fn ill_health(member: &MemberStatus, is_provider_at_fault: bool) -> Option<Finding> {
     let topic = Topic::Node(member.id);
     Some(match member.health() {
+        MemberHealth::Ok if member.write_errors.is_empty() && !member.warnings.is_empty() => {
+            Finding::about(topic, member.warnings.join("; ")).with_command(Advice::MemberList)
+        }
         MemberHealth::Ok | MemberHealth::Unspecified => {
             let error = member.write_errors.first()?.clone();
             let node = format!("node {} ({})", member.id, member.site);
@@ -82,7 +85,7 @@ fn ill_health(member: &MemberStatus, is_provider_at_fault: bool) -> Option<Findi
                 format!("{node} cannot write")
             };
             Finding::about(topic, text)
-                .because(error)
+                .because([&[error], &member.warnings[..]].concat().join("; "))
                 .with_command(Advice::CheckProviders)
         }
         _ => Finding::about(topic, &member.problem).with_command(Advice::MemberList),

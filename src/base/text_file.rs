@@ -13,11 +13,16 @@ pub fn read(path: &Path, limit: u64) -> io::Result<String> {
 
 /// Reads at most `limit` bytes. A longer file is refused before it is read.
 pub fn read_bytes(file: &File, limit: u64) -> io::Result<Vec<u8>> {
-    // Pipes and devices have no length.
+    check_length(file, limit)?;
+    read_stream(file, limit)
+}
+
+/// Refuses a file of more than `limit` bytes without reading it. Pipes and devices have no length, and pass.
+pub fn check_length(file: &File, limit: u64) -> io::Result<()> {
     if file.metadata()?.len() > limit {
         return Err(too_long(limit));
     }
-    read_stream(file, limit)
+    Ok(())
 }
 
 /// Reads at most `limit` bytes from what has no length.

@@ -186,8 +186,12 @@ pub async fn restore(
     let kept = KeptRevocations::beside(&tls.ca)?;
     become_owner(&node.data)
         .map_err(|error| usage(format!("cannot become the user of the node: {error}")))?;
-    let mut store = StoppedNode::open(&node.data, ClusterState::TYPE)
-        .map_err(|error| refused(error.to_string()))?;
+    let mut store = StoppedNode::open(&node.data, ClusterState::TYPE).map_err(|error| {
+        match std::error::Error::source(&error) {
+            Some(cause) => refused(format!("{error}: {cause}")),
+            None => refused(error.to_string()),
+        }
+    })?;
     let now = millis(WallClock::default().now());
     let own = store
         .own_state(now)

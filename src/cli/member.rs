@@ -379,6 +379,9 @@ fn members(members: &[MemberStatus]) -> String {
         if !member.problem.is_empty() {
             text += &format!("{}\n", printable(&member.problem));
         }
+        for warning in &member.warnings {
+            text += &format!("{}\n", printable(warning));
+        }
         for error in &member.write_errors {
             text += &format!("node {} cannot write {}\n", member.id, printable(error));
         }

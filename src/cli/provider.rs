@@ -13,6 +13,9 @@ use quorate_proto::v1::{self, Grant, ProviderFindings, ProviderStatus, SilentNod
 use quorate_providers::kind::{PolicyOptions, least_privilege, names_with_policy};
 use quorate_rules::{DomainName, Record, RecordType};
 
+/// How many findings of one provider a person gets.
+const SHOWN_FINDINGS: usize = 60;
+
 /// The commands.
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  quoratectl provider check")]
@@ -272,9 +275,32 @@ fn describe_findings(provider: &ProviderFindings) -> String {
     format!(
         "{}{kind}\n{}{}{policy}",
         printable(&provider.provider),
-        findings(&provider.findings),
+        briefly(&provider.findings),
         hints(&provider.findings)
     )
+}
+
+/// A short list is shown whole. A long one shows what needs attention, the worst first, and counts the rest.
+fn briefly(all: &[v1::Finding]) -> String {
+    if all.len() <= SHOWN_FINDINGS {
+        return findings(all);
+    }
+    let (passed, mut others): (Vec<_>, Vec<_>) = all
+        .iter()
+        .cloned()
+        .partition(|finding| finding.outcome() == v1::RuleOutcome::Pass);
+    others.sort_by_key(|finding| (!finding.stops, finding.outcome() != v1::RuleOutcome::Fail));
+    let summary = format!(
+        "{} of {} checks pass; `-o json` lists all\n",
+        passed.len(),
+        all.len()
+    );
+    others.truncate(SHOWN_FINDINGS);
+    if others.is_empty() {
+        summary
+    } else {
+        findings(&others) + &summary
+    }
 }
 
 /// A policy to paste; a `#` marks the lines that are for people.

@@ -43,7 +43,7 @@ pub async fn save(file: &Path, session: &Session) -> Result<(usize, Backup), Fai
 
 /// Reads a file, and checks all of it. Also returns its length.
 pub fn load(file: &Path) -> Result<(usize, Backup), Failure> {
-    let bytes = files::read(file, LIMIT)?;
+    let bytes = files::read_if(file, LIMIT, Backup::begins)?;
     Ok((bytes.len(), decode(&bytes, &file.display().to_string())?))
 }
 

@@ -23,7 +23,7 @@ use tonic_types::StatusExt;
 use super::context::{self, Consistency, Context};
 use super::failure::{Attempt, Exit, Failure, UNKNOWN_OUTCOME_HINT, usage};
 use super::files::cannot;
-use quorate_base::tls::{ANY_NODE, cryptography, pem};
+use quorate_base::tls::{ANY_NODE, cryptography, is_valid_now, pem};
 use quorate_proto::Reply;
 use quorate_proto::errors::{LEADER_ADDRESS, NOT_INITIALISED};
 use quorate_proto::v1;
@@ -428,10 +428,20 @@ impl Session {
             .map_err(|_| {
                 NoAnswer::connect(format!("no connection within {}", human_duration(limit)))
             })?
-            .map_err(|error| NoAnswer::of_io(&error))?;
+            .map_err(|error| NoAnswer::of_io(&error, self.has_valid_certificate()))?;
         channel_over(stream, configure)
             .await
             .map_err(|error| NoAnswer::connect(innermost(&error)))
+    }
+
+    /// By this machine's clock.
+    fn has_valid_certificate(&self) -> bool {
+        let own = self
+            .tls
+            .config()
+            .client_auth_cert_resolver
+            .resolve(&[], &[]);
+        own.is_some_and(|own| own.cert.first().is_some_and(is_valid_now))
     }
 
     /// A stream of answers from the first node that gives one, without a time limit.
@@ -543,7 +553,7 @@ impl NoAnswer {
             .cloned()
     }
 
-    fn of_io(error: &io::Error) -> Self {
+    fn of_io(error: &io::Error, has_valid_certificate: bool) -> Self {
         use rustls::{AlertDescription as Alert, CertificateError, Error};
         let Some(tls) = error
             .get_ref()
@@ -560,6 +570,10 @@ impl NoAnswer {
                 format!(
                     "the node's certificate was not accepted: {why:?} (is --ca this cluster's?)"
                 ),
+            ),
+            Error::AlertReceived(Alert::CertificateExpired) if has_valid_certificate => (
+                false,
+                "the node's clock is wrong, or this machine's: the node calls your certificate out of date, and here it is valid".into(),
             ),
             Error::AlertReceived(Alert::CertificateRequired) => {
                 (true, "the node wants a client certificate".into())

@@ -1,7 +1,7 @@
 //! Files that commands read and write.
 
 use std::fs::File;
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
@@ -12,6 +12,8 @@ use quorate_base::text_file;
 
 /// The largest text that is read, in bytes.
 const TEXT_LIMIT: u64 = 1 << 20;
+/// The kind of a file shows within so many bytes.
+pub const START_LENGTH: u64 = 64 << 10;
 
 /// Reads a text; `-` is stdin.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
@@ -25,13 +27,30 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
 
 /// Reads a file that has at most `limit` bytes.
 pub fn read(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
+    read_if(path, limit, |_| true)
+}
+
+/// As [`read`], but returns only the start of the file if that does not fit. The caller then refuses it like any other wrong file.
+pub fn read_if(path: &Path, limit: u64, fits: impl Fn(&[u8]) -> bool) -> Result<Vec<u8>, Failure> {
     // The limit may be more than a small machine's memory, and a device has no length to refuse it by.
     let kind = path.metadata().map(|file| file.file_type());
     if kind.is_ok_and(|kind| kind.is_char_device() || kind.is_block_device()) {
         return Err(cannot("read", path, "it is a device, not a file"));
     }
+    let read = |file: File| {
+        text_file::check_length(&file, limit)?;
+        let mut start = vec![];
+        (&file)
+            .take(START_LENGTH.min(limit))
+            .read_to_end(&mut start)?;
+        if fits(&start) {
+            text_file::read_stream(start.as_slice().chain(&file), limit)
+        } else {
+            Ok(start)
+        }
+    };
     File::open(path)
-        .and_then(|file| text_file::read_bytes(&file, limit))
+        .and_then(read)
         .map_err(|error| cannot("read", path, error))
 }
 
@@ -44,28 +63,34 @@ pub fn replace(path: &Path, text: &str) -> Result<(), Failure> {
         .map_err(|error| cannot("write", path, error))
 }
 
-/// Begins a new file, which only its owner may read. It gets its name only when complete, so that nobody uses a partial file.
-pub fn create(path: &Path) -> Result<NamedTempFile, Failure> {
+/// Begins a new file, which only its owner may read. It has no name until [`finish`], so an interruption leaves nothing behind.
+pub fn create(path: &Path) -> Result<File, Failure> {
     if path.exists() {
         return Err(usage(format!("{} already exists", path.display())));
     }
-    begin(path)
+    tempfile::tempfile_in(directory_of(path)).map_err(|error| cannot("write", path, error))
 }
 
 fn begin(path: &Path) -> Result<NamedTempFile, Failure> {
-    let directory = path
+    NamedTempFile::new_in(directory_of(path)).map_err(|error| cannot("write", path, error))
+}
+
+fn directory_of(path: &Path) -> &Path {
+    let parent = path
         .parent()
-        .filter(|parent| !parent.as_os_str().is_empty())
-        .unwrap_or(Path::new("."));
-    NamedTempFile::new_in(directory).map_err(|error| cannot("write", path, error))
+        .filter(|parent| !parent.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
 }
 
 /// Gives a complete file its name.
-pub fn finish(file: NamedTempFile, path: &Path) -> Result<(), Failure> {
-    file.as_file()
-        .sync_all()
+pub fn finish(mut file: File, path: &Path) -> Result<(), Failure> {
+    let mut named = begin(path)?;
+    file.rewind()
+        .and_then(|()| io::copy(&mut file, named.as_file_mut()))
+        .and_then(|_| named.as_file().sync_all())
         .map_err(|error| cannot("write", path, error))?;
-    file.persist_noclobber(path)
+    named
+        .persist_noclobber(path)
         .map(drop)
         .map_err(|error| cannot("write", path, error.error))
 }

@@ -31,6 +31,7 @@ impl Databases {
     pub async fn ask(session: &Session) -> Self {
         let request = v1::ListServicesRequest {
             consistency: v1::Consistency::Stale.into(),
+            service: String::new(),
         };
         let call = session.call(Kind::Read, request, Admin::list_services);
         let Ok(Ok(mut list)) = timeout(LOOKUP_TIMEOUT, call).await else {

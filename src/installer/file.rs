@@ -205,6 +205,10 @@ fn machines(
             Some(hint),
         );
     }
+    // The mistakes of so many machines would hide that one.
+    if entries.len() > 9 {
+        return vec![];
+    }
     let mut machines: Vec<(String, Machine)> = vec![];
     for (written, value) in entries {
         let site = written

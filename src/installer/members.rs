@@ -238,6 +238,7 @@ impl Members {
     pub async fn services(&self) -> Result<Vec<v1::AppliedService>, Failure> {
         let request = v1::ListServicesRequest {
             consistency: v1::Consistency::Stale.into(),
+            service: String::new(),
         };
         Ok(self
             .session()?

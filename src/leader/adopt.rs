@@ -12,6 +12,7 @@ use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
 use super::write::{Obstacle, TEXT_LIMIT};
 use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
+use quorate_base::process::{Purpose, with_purpose};
 use quorate_providers::budget::Lane;
 use quorate_providers::{FenceReading, Reading};
 use quorate_rules::{
@@ -277,9 +278,12 @@ impl<L: Log> Leader<L> {
             ticket.wait().await;
         }
         let turn = self.background_turn(record).await;
-        let reading = in_turn(turn, Box::pin(provider.read(record)))
-            .await
-            .map_err(|error| Obstacle::of_provider(record, &error))?;
+        let reading = in_turn(
+            turn,
+            Box::pin(with_purpose(Purpose::Background, provider.read(record))),
+        )
+        .await
+        .map_err(|error| Obstacle::of_provider(record, &error))?;
         Ok((reading, provider.fence_place(record)))
     }
 

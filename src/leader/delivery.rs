@@ -20,6 +20,7 @@ use super::term_state::WriteOutcomes;
 use super::turns::WriteTurn;
 use super::write::{Interruption, Obstacle, Order};
 use super::{Leader, Log, UNCONFIRMED_PAUSE, telemetry};
+use quorate_base::process::{Purpose, with_purpose};
 use quorate_providers::budget::Lane;
 use quorate_rules::{
     Action, DomainName, Epoch, FencingToken, NameserverLine, Progress, ProviderName, Record,
@@ -281,16 +282,18 @@ impl<L: Log> Leader<L> {
         };
         attempts.is_in_burst = false;
         if assignment.is_urgent {
-            return Box::pin(self.write_records(assignment, attempts)).await;
+            let write = self.write_records(assignment, attempts);
+            return Box::pin(with_purpose(Purpose::Switch, write)).await;
         }
 
         let turn = Box::pin(self.background_turn(&assignment.records[0].record));
         let turn = self.unless_superseded(assignment.service, assignment.fence.epoch, turn);
-        in_turn(
-            turn.await?,
-            Box::pin(self.write_records(assignment, attempts)),
-        )
-        .await
+        let turn = turn.await?;
+        let write = with_purpose(
+            Purpose::Background,
+            self.write_records(assignment, attempts),
+        );
+        in_turn(turn, Box::pin(write)).await
     }
 
     /// Tries once to write each record that the provider does not hold yet.

@@ -6,6 +6,7 @@ use super::high_ttl::with_higher_ttl;
 use super::plan::{fence_conflict, may_replace};
 use super::write::{Interruption, Obstacle, Order, TEXT_LIMIT, corrects_drift};
 use super::{Leader, Log};
+use quorate_base::process::{Purpose, with_purpose};
 use quorate_providers::{Configured, FenceReading, Grade, Reading};
 use quorate_rules::{
     Action, FencingToken, OutsideChange, Record, RecordReport, RegionName, RrSet, Sabotage,
@@ -30,7 +31,7 @@ impl<L: Log> Leader<L> {
         };
         let read = async {
             let _turn = self.bursts.read_turn(record).await;
-            provider.read(record).await
+            with_purpose(Purpose::Background, provider.read(record)).await
         };
         // A new decision must not wait for a slow answer.
         let reading = match self

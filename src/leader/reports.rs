@@ -2,6 +2,8 @@
 //!
 //! An entry does not wait long for the commit of the one before it. So however slow the disks are, each decision follows reports that
 //! were fresh when it was proposed, and no opinion expires only because commits take long.
+//!
+//! In a calm cluster, all nodes report at about the same time. Their reports wait for each other, and share one entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +23,8 @@ pub(super) const PENDING_LIMIT: usize = 64;
 pub(super) const REPORTS_LIMIT: usize = 512 * 1024;
 /// How long an entry waits for the commit of the one before it. The reports that arrive meanwhile share it.
 const SPACING: Duration = Duration::from_millis(50);
+/// How long a report without news waits for those of the other nodes, in a calm cluster.
+const LONGEST_GATHERING: Duration = Duration::from_millis(300);
 /// How many entries wait for their commit at a time.
 const ENTRIES_AT_ONCE: usize = 256;
 
@@ -69,7 +73,9 @@ impl<L: Log> Leader<L> {
         let mut next_entry = Instant::now();
         loop {
             let has_room = entries.len() < ENTRIES_AT_ONCE;
-            if has_room && (entries.is_empty() || Instant::now() >= next_entry) {
+            let gathering_end = self.gathering_end(&pending);
+            let may_propose = entries.is_empty() || Instant::now() >= next_entry;
+            if has_room && may_propose && gathering_end.is_none() {
                 let entry = take_entry(&mut pending);
                 if !entry.is_empty() {
                     next_entry = Instant::now() + SPACING;
@@ -85,9 +91,24 @@ impl<L: Log> Leader<L> {
                 },
                 // The leader itself has a sender, so the channel stays open.
                 _ = inbox.recv_many(&mut pending, room), if room > 0 => {}
-                () = sleep_until(next_entry), if is_waiting => {}
+                () = sleep_until(gathering_end.unwrap_or(next_entry)), if is_waiting => {}
             }
         }
+    }
+
+    /// Until when these reports wait for others. `None` if they do not.
+    fn gathering_end(&self, pending: &[PendingReport]) -> Option<Instant> {
+        let oldest = pending.iter().map(|waiting| waiting.received).min()?;
+        if !pending.iter().all(|waiting| waiting.report.has_no_news()) {
+            return None;
+        }
+        self.log.with_state(|state| {
+            let end = oldest + LONGEST_GATHERING.min(state.longest_report_interval() / 4);
+            let has_reported =
+                |node: &NodeId| pending.iter().any(|waiting| waiting.report.node == *node);
+            let is_complete = state.voters().keys().all(has_reported);
+            (Instant::now() < end && !is_complete && state.is_calm()).then_some(end)
+        })
     }
 
     async fn commit_reports(&self, entry: Vec<PendingReport>) -> Result<(), LeadershipLost> {

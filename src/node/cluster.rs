@@ -11,6 +11,7 @@ use prost_types::Timestamp;
 use tokio::sync::{mpsc, watch};
 
 use super::Node;
+use super::member_health::Health;
 use quorate_api::cluster::{
     Archive, ClusterError, Consistency, Diagnostics, Inspector, Membership, Proposer,
     ProviderCatalog, StateReader, VersionChange,
@@ -29,16 +30,11 @@ use quorate_raft::{InitError, Member, MemberError, MemberStatus, PeerHandler};
 use quorate_rules::{
     Action, Actor, AuditOutcome, EndpointId, LogTime, MembershipChange, NodeId, Position,
     ProviderName, Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site,
-    human_duration, millis,
+    millis,
 };
 use quorate_setup_checks::Checker;
 use quorate_stored::recording::Recorder;
 use quorate_telling::ClusterState;
-
-/// A member that was not heard from for longer does not run, or is cut off.
-pub(super) const SILENT: Duration = Duration::from_secs(5);
-/// A member that lacks more entries than this counts as behind. They are about half a minute of the log.
-const BEHIND: u64 = 100;
 
 impl StateReader for Node {
     fn catch_up(&self, consistency: Consistency) -> BoxFuture<'_, Result<(), ClusterError>> {
@@ -164,30 +160,38 @@ impl Membership for Node {
                 nanos: 0,
             })
         };
-        let members = status
-            .members
-            .into_iter()
-            .map(|seen| (health(&seen, newest), seen));
-        let members = members.map(|((health, problem), seen)| v1::MemberStatus {
-            health: health.into(),
-            problem,
-            write_errors: write_errors(seen.id),
-            certificate_expires: certificate_expires(seen.id),
-            id: seen.id,
-            site: seen.member.site.to_string(),
-            address: seen.member.address,
-            role: if seen.voter {
-                v1::MemberRole::Voter
-            } else {
-                v1::MemberRole::Learner
-            }
-            .into(),
-            leader: Some(seen.id) == status.leader,
-            applied_index: seen.applied,
-            matched_index: seen.matched,
-            release: seen.program.release,
-            silent_ms: (seen.id != self.raft.id()).then(|| millis(seen.silent)),
-        });
+        let healths = self.health_of(&status.members, newest);
+        let members = healths.into_iter().zip(status.members);
+        let members = members.map(
+            |(
+                Health {
+                    health,
+                    problem,
+                    warnings,
+                },
+                seen,
+            )| v1::MemberStatus {
+                warnings,
+                health: health.into(),
+                problem,
+                write_errors: write_errors(seen.id),
+                certificate_expires: certificate_expires(seen.id),
+                id: seen.id,
+                site: seen.member.site.to_string(),
+                address: seen.member.address,
+                role: if seen.voter {
+                    v1::MemberRole::Voter
+                } else {
+                    v1::MemberRole::Learner
+                }
+                .into(),
+                leader: Some(seen.id) == status.leader,
+                applied_index: seen.applied,
+                matched_index: seen.matched,
+                release: seen.program.release,
+                silent_ms: (seen.id != self.raft.id()).then(|| millis(seen.silent)),
+            },
+        );
         v1::ListMembersResponse {
             cluster: self.raft.cluster().to_string(),
             members: members.collect(),
@@ -486,34 +490,4 @@ fn median_applied(members: &[MemberStatus]) -> u64 {
         .collect();
     applied.sort_unstable();
     applied.get(applied.len() / 2).copied().unwrap_or_default()
-}
-
-/// The health of a member, and what a person must know if it is not ok. `newest` is the last entry that half of the voters have applied.
-fn health(member: &MemberStatus, newest: u64) -> (v1::MemberHealth, String) {
-    let (id, site, silent) = (member.id, &member.member.site, member.silent);
-    let missing = newest.saturating_sub(member.applied.unwrap_or_default());
-    if let Some(why) = &member.refused {
-        (v1::MemberHealth::Refused, why.clone())
-    } else if silent > SILENT {
-        let silent = human_duration(silent);
-        let why = format!(
-            "node {id} ({site}) has not answered for {silent}: start it, or repair the network between the nodes"
-        );
-        (v1::MemberHealth::Silent, why)
-    } else if let Some(stall) = member.stall {
-        let stall = human_duration(stall);
-        let why = format!(
-            "node {id} ({site}) cannot store, because its disk needs more than {stall} for a sync: repair the disk, or replace the node"
-        );
-        (v1::MemberHealth::Stalled, why)
-    } else if let Some(advice) = &member.needs_upgrade {
-        (v1::MemberHealth::Behind, advice.clone())
-    } else if missing > BEHIND {
-        let why = format!(
-            "node {id} ({site}) lacks {missing} log entries: it should catch up soon, else look at its log"
-        );
-        (v1::MemberHealth::Behind, why)
-    } else {
-        (v1::MemberHealth::Ok, String::new())
-    }
 }

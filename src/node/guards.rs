@@ -75,7 +75,11 @@ impl Guards for GuardReader {
                     let program = self.programs.join(guard.name.as_str());
                     let question =
                         json!({ "service": service, "region": new.name, "old_region": old.name });
-                    match process::run(&program, &[], time, &question.to_string()).await {
+                    let purpose =
+                        process::Purpose::Check(format!("{service} guard {}", guard.name));
+                    let question = question.to_string();
+                    let run = process::run(&program, &[], time, &question);
+                    match process::with_purpose(purpose, run).await {
                         Ok(ended) => {
                             let is_good = ended
                                 .code

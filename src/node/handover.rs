@@ -1,4 +1,5 @@
-//! A leader hands over if it cannot write or store and another node can, or if another node hears the sites that it lacks.
+//! A leader hands over if it cannot write or store and another node can, if another node hears the sites that it lacks, or if its
+//! clock is wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
@@ -17,6 +18,14 @@ use quorate_telling::ClusterState;
 const LINKS_SETTLE: Duration = Duration::from_secs(5);
 /// How often the links are compared.
 const LINKS_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a node compares its clock with those of its peers.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
+/// A smaller error costs no leadership. If a provider refuses it, the checks of the records hand over.
+const HARMLESS_CLOCK_ERROR: Duration = Duration::from_mins(30);
+/// For how long its clock must be wrong. When all clocks are set together, the peers' answers need a moment to show that.
+const CLOCK_SETTLE: Duration = Duration::from_secs(3);
+/// The pause after a handover for a wrong clock. If this node is the only one that can write, it soon leads again.
+const CLOCK_PAUSE: Duration = Duration::from_mins(10);
 /// How often the leader looks at its disk.
 const DISK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -152,6 +161,32 @@ impl Node {
             {
                 self.transfer(to, format!("node {own_id} cannot store"))
                     .await;
+            }
+        }
+    }
+
+    /// Hands over whenever this node leads with a wrong clock, by which it may refuse people's certificates. Never returns.
+    pub(super) async fn watch_own_clock(self: Arc<Self>) {
+        let mut was_right = Instant::now();
+        loop {
+            sleep(CLOCK_INTERVAL).await;
+            let error = self.raft.clock_error();
+            let Some(error) = error.filter(|error| error.exceeds(HARMLESS_CLOCK_ERROR)) else {
+                was_right = Instant::now();
+                continue;
+            };
+            if was_right.elapsed() >= CLOCK_SETTLE
+                && let Some(to) = self.raft.best_successor()
+                && self
+                    .raft
+                    .status()
+                    .members
+                    .iter()
+                    .any(|member| member.id == to && member.clock_error.is_none())
+            {
+                let reason = format!("the clock of node {} is {error}", self.raft.id());
+                self.transfer(to, reason).await;
+                sleep(CLOCK_PAUSE).await;
             }
         }
     }

@@ -24,6 +24,7 @@ mod inspection;
 mod isolation;
 mod leftovers;
 mod log;
+mod member_health;
 mod news_pace;
 mod notices;
 mod peers;
@@ -43,6 +44,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -82,7 +84,7 @@ use quorate_setup_checks::{Checker, PublicDns};
 use quorate_stored::recording::Recorder;
 use quorate_telling::ClusterState;
 
-/// The most log entries between two snapshots. A calm node writes one after half as many: about an hour at three reports a second.
+/// The most log entries between two snapshots. A calm node writes one after half as many: about six hours at an entry every two seconds.
 pub const SNAPSHOT_EVERY: u64 = 20_000;
 /// How long a background thread waits for more work. An idle one keeps its stack and its cache of the heap.
 pub const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
@@ -145,6 +147,7 @@ pub enum RunError {
 pub struct Node {
     raft: Raft,
     prober: Prober,
+    is_disk_scarce: AtomicBool,
     /// The leader's work, while this node leads.
     local_leader: watch::Receiver<Option<Arc<Leader<RaftLog>>>>,
     /// When this node last applied an entry.
@@ -310,6 +313,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         snapshot_every: deps.snapshot_every,
         routes: BTreeMap::new(),
         history: history.clone(),
+        wall: deps.wall.clone(),
     });
     let raft = runtime::run_on(&deps.consensus, starting).await?;
 
@@ -317,6 +321,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     let (peers_control, peers_control_works) = watch::channel(true);
     let (peers, reachable_peers) = watch::channel(BTreeMap::new());
     tasks.spawn(Node::watch_peers(raft.clone(), peers_control, peers));
+    tasks.spawn(raft.clone().check_large_packets());
     let (catalogue, catalogue_seen) = watch::channel(Arc::new(Catalogue::default()));
     let (failing, failing_seen) = watch::channel(BTreeSet::new());
     let (phase, phase_seen) = watch::channel(Phase { rank: 0, sites: 1 });
@@ -377,6 +382,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
             read_only(&deps.providers),
         ),
         setup_book: Mutex::default(),
+        is_disk_scarce: AtomicBool::new(false),
         refusals: deps.refusals,
         file_actions,
         tls: tls.clone(),
@@ -418,6 +424,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     tasks.spawn(node.clone().watch_dns(config.probes.clone()));
     tasks.spawn(node.clone().watch_links());
     tasks.spawn(node.clone().watch_own_disk());
+    tasks.spawn(node.clone().watch_own_clock());
     tasks.spawn(reload::replace_secrets(
         deps.reloads.clone(),
         aws,
@@ -475,7 +482,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     let stop_in_order = async {
         let why = tokio::select! {
             () = shutdown => Ok(()),
-            full = disk::watch(&config.node.data) => full,
+            full = disk::watch(&config.node.data, &node.is_disk_scarce) => full,
         };
         raft.hand_over().await;
         why

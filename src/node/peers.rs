@@ -183,7 +183,7 @@ impl Node {
     }
 
     /// Asks every peer for its status, again and again. This is the node's own control: if fewer than half of the peers answer,
-    /// the node may be cut off. `reached` says which peers did and can store: only those count for readiness.
+    /// the node may be cut off. `reached` says which peers did, can store and have a whole link: only those count for readiness.
     pub(super) async fn watch_peers(
         raft: Raft,
         control_works: watch::Sender<bool>,
@@ -196,8 +196,13 @@ impl Node {
             if *control_works.borrow() != works {
                 control_works.send_replace(works);
             }
+            let broken = raft.broken_links();
             for (peer, is_reached) in &mut results {
-                *is_reached &= raft.can_store(*peer);
+                let ends = [(raft.id(), *peer), (*peer, raft.id())];
+                let is_broken = broken
+                    .iter()
+                    .any(|link| ends.contains(&(link.from, link.to)));
+                *is_reached &= raft.can_store(*peer) && !is_broken;
             }
             reached.send_replace(results);
             sleep(PEER_CHECK_INTERVAL).await;

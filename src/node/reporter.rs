@@ -5,12 +5,13 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
 use super::Node;
@@ -19,6 +20,8 @@ use quorate_base::runtime::WallClock;
 use quorate_leader::{ReportReply, TermClocks};
 use quorate_rules::{Report, millis};
 
+/// The longest time between two reports while traffic moves or waits to move.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The least time between an answer and the next report. When a whole region dies, the failures of its endpoints share a few reports.
 const SPACING: Duration = Duration::from_millis(30);
 /// How long a report waits for the answer to the one before it.
@@ -48,8 +51,7 @@ struct Reporter<'n> {
 impl Node {
     /// Reports until dropped. `clocks` learns from the reports how each leader's clock relates to this node's.
     pub(super) async fn report(self: Arc<Self>, every: Duration, clocks: TermClocks) {
-        let mut tick = interval(every);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut next_tick = Instant::now();
         let mut leadership = self.raft.leadership();
         let mut reporter = Reporter {
             node: &self,
@@ -67,7 +69,7 @@ impl Node {
                     sleep_until(not_before).await;
                 }
                 tokio::select! {
-                    _ = tick.tick() => {}
+                    () = sleep_until(next_tick) => {}
                     // Without a leader the news stays, and would trigger the next report at once.
                     () = self.prober.wait_until_urgent(), if has_leader => {}
                 }
@@ -87,7 +89,37 @@ impl Node {
             reporter.read_leaders_clock(&clocks);
             // Opinions do not outlive their term, so a new leader needs all of them.
             reporter.send(is_new_leader);
-            not_before = Instant::now() + MAX_WAIT;
+            let now = Instant::now();
+            let interval = self.time_to_next_report(every);
+            not_before = now + MAX_WAIT.min(interval);
+            if next_tick <= now || next_tick > now + interval {
+                next_tick = now + interval;
+            }
+        }
+    }
+
+    /// `every` is the interval of the node file. Short-lived opinions need a shorter one.
+    fn time_to_next_report(&self, every: Duration) -> Duration {
+        let (longest, is_calm, log_time) = self.raft.with_state(|state| {
+            (
+                state.longest_report_interval(),
+                state.is_calm(),
+                state.log_time(),
+            )
+        });
+        let interval = every.min(longest).max(SPACING);
+        let last_entry = *self.last_applied.borrow();
+        let (true, Some(applied_at)) = (is_calm, last_entry) else {
+            return interval.min(BUSY_INTERVAL);
+        };
+
+        // Calm nodes report at the multiples of the interval in log time, so that the leader can log their reports together.
+        let now = log_time.after(applied_at.elapsed());
+        let left = interval.saturating_sub(Duration::from_millis(now.0 % millis(interval)));
+        if left < interval / 4 {
+            left + interval
+        } else {
+            left
         }
     }
 }
@@ -119,8 +151,15 @@ impl Reporter<'_> {
         let expires = certificates::expires_soon(&node.tls.borrow()).map(seconds_since_1970);
         let version = node.raft.with_state(|state| state.version().number);
 
+        let own_links = node.raft.broken_links().into_iter();
+        let own_links = own_links.filter(|link| link.from == node.raft.id());
+        let own_links = own_links.map(|link| (link.to, link.fault)).collect();
+
         let mut tracker = node.prober.tracker();
         tracker.set_peers(&peers);
+        if version.reports_node_faults() {
+            tracker.set_node_faults(own_links, node.is_disk_scarce.load(Ordering::Relaxed));
+        }
         tracker.allow_application_warnings(version.reports_application_warnings());
         tracker.set_certificate_expires(expires);
         tracker.set_lack_of_public_port(node.public_port.is_none());

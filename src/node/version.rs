@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tracing::info;
 
 use super::Node;
-use super::cluster::SILENT;
+use super::member_health::SILENT;
 use quorate_api::cluster::{ClusterError, VersionChange};
 use quorate_leader::LeadershipLost;
 use quorate_proto::v1;

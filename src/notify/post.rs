@@ -130,13 +130,9 @@ impl Channel {
             Target::Exec {
                 program, arguments, ..
             } => {
-                let ended = process::run(
-                    program,
-                    arguments,
-                    TIMEOUT,
-                    &format!("[{cluster}] {text}\n"),
-                )
-                .await;
+                let input = format!("[{cluster}] {text}\n");
+                let run = process::run(program, arguments, TIMEOUT, &input);
+                let ended = process::with_purpose(process::Purpose::Alert, run).await;
                 let ended = ended.map_err(|error| SendError::Unavailable(error.to_string()))?;
                 return if ended.code == Some(0) {
                     Ok(())

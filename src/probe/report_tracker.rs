@@ -18,9 +18,10 @@ use std::time::{Duration, Instant};
 use super::memory::Memory;
 use super::streaks::Streaks;
 use quorate_rules::{
-    ActionChecks, DnsOpinion, Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT,
-    Recent, RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, SetupReport,
-    StreakEnd, TROUBLES_LIMIT, Thresholds, Timing, Tolerance, WarningKind, Warnings, clean, millis,
+    ActionChecks, DnsOpinion, Endpoint, EndpointId, LinkFault, NodeId, Observation, Outcome,
+    REPORT_LIMIT, Recent, RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName,
+    SetupReport, StreakEnd, TROUBLES_LIMIT, Thresholds, Timing, Tolerance, WarningKind, Warnings,
+    clean, millis,
 };
 
 /// How many ended runs of one endpoint are kept until the state accepts them. Older ones are dropped: runs that change
@@ -239,6 +240,12 @@ impl ReportTracker {
         self.self_check.peers = peers
             .map(|(peer, is_reached)| (*peer, *is_reached))
             .collect();
+    }
+
+    /// Sets which links work only in part, and whether the disk is nearly full. The next report carries them if they changed.
+    pub fn set_node_faults(&mut self, links: BTreeMap<NodeId, LinkFault>, is_disk_scarce: bool) {
+        self.self_check.broken_links = links;
+        self.self_check.is_disk_scarce = is_disk_scarce;
     }
 
     /// Sets where this node can write. The next report carries it if it changed.

@@ -93,9 +93,14 @@ impl Backup {
         bytes.into()
     }
 
+    /// Whether a file with this start can be a backup.
+    pub fn begins(start: &[u8]) -> bool {
+        start.starts_with(&Kind::Backup.magic())
+    }
+
     /// Reads a file of any released format, and checks all of it.
     pub fn decode(file: &[u8], machine_type: MachineType) -> Result<Self, BackupError> {
-        if !file.starts_with(&Kind::Backup.magic()) {
+        if !Self::begins(file) {
             return Err(BackupError::OtherFile);
         }
         let payload = format::read_frame(Kind::Backup, file).map_err(|error| match error {

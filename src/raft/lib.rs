@@ -11,6 +11,8 @@ mod guard;
 mod housekeeping;
 #[cfg(feature = "testing")]
 pub mod internals;
+mod large_packets;
+mod links;
 mod members;
 mod network;
 mod pace;
@@ -52,6 +54,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::backup::{Backup, BackupError, Restoration, StoppedNode};
 use self::election::LeaderContact;
 pub use self::error::{InitError, MemberError, NotApplied, NotLeader, ProposeError, StartError};
+pub use self::links::BrokenLink;
 use self::network::Network;
 pub use self::pace::STALLED;
 use self::peer_status::PeerStatuses;
@@ -67,6 +70,7 @@ pub use self::store::{CreateError, OpenError, create_store};
 use self::store::{LogStore, MAX_ENTRY, PendingUpgrade, StoreDir};
 pub use self::types::Member;
 use self::types::{CommittedLeaderId, LogId, StoredMembership, TypeConfig, position};
+use quorate_base::runtime::WallClock;
 use quorate_base::tls::{Identity, PeerTls};
 use quorate_proto::raft::peer_service_server::{PeerService, PeerServiceServer};
 use quorate_rules::{
@@ -106,6 +110,8 @@ pub struct Options {
     pub machine_type: MachineType,
     /// Records all applied entries.
     pub history: Option<Arc<Recorder>>,
+    /// It learns the peers' clocks from their answers.
+    pub wall: WallClock,
 }
 
 /// The leader as this node knows it. This is a hint: a leader that is cut off believes in itself for seconds.
@@ -247,7 +253,13 @@ impl Raft {
                 store: expected,
             });
         }
-        let statuses = PeerStatuses::new(node, options.round_trip, writes, state_machine.clone());
+        let statuses = PeerStatuses::new(
+            node,
+            options.round_trip,
+            writes,
+            state_machine.clone(),
+            options.wall,
+        );
         let peers = Peers::new(options.tls, options.routes, statuses);
         let openraft = OpenRaft::new(
             node,

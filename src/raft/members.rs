@@ -180,7 +180,18 @@ impl Raft {
             member.id != self.id() && member.voter && takes_part && works
         };
         let successors = status.members.iter().filter(can_lead);
-        let best = successors.max_by_key(|member| member.applied)?;
+        let broken = self.broken_links();
+        let rank = |member: &&MemberStatus| {
+            let has_broken_link = broken
+                .iter()
+                .any(|link| [link.from, link.to].contains(&member.id));
+            (
+                !has_broken_link,
+                member.clock_error.is_none(),
+                member.applied,
+            )
+        };
+        let best = successors.max_by_key(rank)?;
         self.leadership().borrow().is_leader.then_some(best.id)
     }
 

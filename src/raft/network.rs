@@ -1,10 +1,7 @@
 //! The client side of the peer protocol, as openraft calls it.
-//!
-//! openraft gives up on its quorum when the last answered heartbeat is a lease old, and sends the next only after an answer. On a slow
-//! link that would stop the leader. So a heartbeat counts as answered while the peer's last promise outlasts that lease. No proof of
-//! leadership rests on this: `read_index` counts real answers.
 
 mod acknowledged;
+mod heartbeats;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::Pin;
@@ -26,6 +23,7 @@ use tonic::{Code, Request, Status, Streaming};
 use tracing::{info, warn};
 
 use self::acknowledged::Acknowledged;
+use self::heartbeats::IdleStream;
 use super::pace::LONGEST_ROUND_TRIP;
 use super::peer_status::explain;
 use super::peers::{PeerStub, Peers};
@@ -72,6 +70,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             unreachable: self.unreachable.clone(),
             acknowledged: self.acknowledged.clone(),
             sends_heartbeats: false,
+            idle_stream: IdleStream::default(),
         }
     }
 
@@ -92,6 +91,7 @@ pub(crate) struct PeerClient {
     unreachable: Arc<Mutex<BTreeSet<NodeId>>>,
     acknowledged: Acknowledged,
     sends_heartbeats: bool,
+    idle_stream: IdleStream,
 }
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
@@ -107,9 +107,19 @@ impl PeerClient {
         if let Some(advice) = self.peers.statuses().needs_upgrade(self.target) {
             return Err(refused(advice));
         }
+        self.require_not_yielding()?;
         self.peers
             .client(self.target, &self.member)
             .map_err(from_status)
+    }
+
+    fn require_not_yielding(&self) -> Rpc<()> {
+        if self.peers.statuses().links().is_yielding() {
+            return Err(refused(
+                "this node leaves the leadership to others".to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     /// Checks an answer to a vote request. A vote counts only between stores that lack nothing. `known` is the mark of the peer's
@@ -135,34 +145,6 @@ impl PeerClient {
             self.peers.max_wait_for_heartbeat(self.target)
         } else {
             self.peers.max_wait(self.target)
-        }
-    }
-
-    /// Sends a heartbeat. If its answer is late, it goes on in the background, and the peer's promise answers instead.
-    async fn heartbeat(&self, mut requests: Requests) -> Rpc<Results> {
-        let Some(request) = requests.next().await else {
-            return Ok(stream::empty().boxed());
-        };
-        let (term, matched) = (request.vote.leader_id.term, request.prev_log_id);
-        let client = self.clone();
-        let mut answers = Box::pin(async move {
-            let answers = client.open(stream::iter([request]).boxed()).await?;
-            Ok(stream::iter(answers.collect::<Vec<_>>().await).boxed())
-        });
-        let round_trip = self.peers.statuses().least_round_trip();
-        let lease_end = Instant::now() + lease(round_trip);
-        let promised = async {
-            tokio::time::sleep(round_trip).await;
-            let acknowledgements = self.peers.acknowledgements();
-            (acknowledgements.promised(self.target, term, lease_end)).await;
-        };
-        tokio::select! {
-            biased;
-            answers = &mut answers => answers,
-            () = promised => {
-                tokio::spawn(answers);
-                Ok(stream::iter([Ok(Ok(matched))]).boxed())
-            }
         }
     }
 
@@ -444,6 +426,8 @@ impl Answers {
 
     fn check(&self, message: pb::AppendEntriesResponse) -> Rpc<AppendResult> {
         let PeerClient { peers, target, .. } = &self.client;
+        // Entries on an open stream would keep the peer from electing another leader.
+        self.client.require_not_yielding()?;
         let least = peers.statuses().least_round_trip();
         let promise = match message.promise_ms {
             0 => lease(least),

@@ -25,14 +25,16 @@ use tokio::time::{Instant, sleep};
 use tonic::{Status, metadata::MetadataMap};
 use tracing::{error, warn};
 
+use super::links::Links;
 use super::pace::{AnswerTimes, Pace, STALLED};
 use super::peers::{Peers, STORE_KEY};
-use super::state_machine::StateMachine;
+use super::state_machine::{HASHES, StateMachine};
 use super::store::StoreKey;
 use super::store::syncs::DurableWrites;
 use super::types::Member;
 use super::version::Trial;
 use super::{ANSWER_TIMEOUT, Raft, wire};
+use quorate_base::runtime::WallClock;
 use quorate_proto::raft as pb;
 use quorate_rules::{ClusterVersion, NodeId, Sabotage, StoreMark, Version, clean, millis};
 use quorate_stored::upgrade::FORMAT;
@@ -42,6 +44,9 @@ const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 /// The pause before a node that does not answer yet is asked again.
 const GREETING_PAUSE: Duration = Duration::from_millis(200);
+
+/// The most padding that an answer repeats, in bytes.
+const PADDING_LIMIT: usize = 4_096;
 
 /// Why a node is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,6 +96,8 @@ pub(super) struct PeerStatuses {
     heard: Mutex<BTreeMap<NodeId, HeardStatus>>,
     refused: Mutex<BTreeMap<NodeId, RefusalReason>>,
     trial: Trial,
+    links: Links,
+    wall: WallClock,
 }
 
 /// The version of a node's program.
@@ -163,6 +170,7 @@ impl PeerStatuses {
         round_trip: Duration,
         own_writes: DurableWrites,
         state_machine: StateMachine,
+        wall: WallClock,
     ) -> Self {
         Self {
             node,
@@ -173,7 +181,24 @@ impl PeerStatuses {
             heard: Mutex::default(),
             refused: Mutex::default(),
             trial: Trial::default(),
+            links: Links::new(node),
+            wall,
         }
+    }
+
+    pub(super) fn links(&self) -> &Links {
+        &self.links
+    }
+
+    pub(super) fn wall(&self) -> &WallClock {
+        &self.wall
+    }
+
+    /// The hashes that a peer need not send again. After a silence it may have restarted, and sends all.
+    fn known_hashes(&self, id: NodeId) -> BTreeMap<u64, String> {
+        let heard = self.heard();
+        let last = heard.get(&id).filter(|last| last.answers);
+        last.map(|last| last.hashes.clone()).unwrap_or_default()
     }
 
     fn heard(&self) -> MutexGuard<'_, BTreeMap<NodeId, HeardStatus>> {
@@ -304,9 +329,21 @@ impl PeerStatuses {
     }
 
     /// What a peer that asks for this node's status needs to know.
-    pub(super) fn answer(&self, caller: NodeId) -> pb::GetStatusResponse {
+    pub(super) fn answer(
+        &self,
+        caller: NodeId,
+        request: pb::GetStatusRequest,
+    ) -> pb::GetStatusResponse {
+        self.links.note_call(caller);
+        let pb::GetStatusRequest {
+            mut padding,
+            hashes_after,
+        } = request;
+        padding.truncate(PADDING_LIMIT);
         let applied = *self.state_machine.position().borrow();
-        let hashes = self.state_machine.compared_hashes();
+        let mut hashes = self.state_machine.compared_hashes();
+        hashes.retain(|index, _| *index > hashes_after);
+        let links = self.links.own_states().into_iter();
         pb::GetStatusResponse {
             stores: Some(self.marks_for(caller)),
             applied: (applied.term > 0).then_some(applied.index),
@@ -321,6 +358,9 @@ impl PeerStatuses {
             round_trip_ms: millis(self.round_trip),
             sync_ms: millis(self.own_writes.sync_time()),
             format: FORMAT,
+            padding,
+            wall_ms: millis(self.wall.own()),
+            links: links.map(|(peer, state)| (peer, state.into())).collect(),
         }
     }
 
@@ -431,7 +471,7 @@ impl Peers {
                 .answer(
                     id,
                     ANSWER_TIMEOUT,
-                    client.get_status(pb::GetStatusRequest {}),
+                    client.get_status(pb::GetStatusRequest::default()),
                 )
                 .await
             {
@@ -461,13 +501,19 @@ impl Raft {
     pub(super) async fn ask_status(&self, id: NodeId, member: &Member, deadline: Duration) -> bool {
         let (statuses, began) = (self.peers().statuses(), Instant::now());
         let known = statuses.known_mark(id);
+        let mut hashes = statuses.known_hashes(id);
+        let request = pb::GetStatusRequest {
+            hashes_after: hashes.keys().next_back().copied().unwrap_or_default(),
+            ..Default::default()
+        };
         let call = async {
             let mut client = self.peers().client(id, member)?;
-            self.peers()
-                .answer(id, deadline, client.get_status(pb::GetStatusRequest {}))
-                .await
+            let call = client.get_status(request);
+            self.peers().answer(id, deadline, call).await
         };
-        let Ok(answer) = call.await else {
+        let answer = call.await;
+        statuses.links.note_answer(id, answer.is_ok());
+        let Ok(answer) = answer else {
             let mut heard = statuses.heard();
             heard.entry(id).or_insert_with(HeardStatus::nothing).answers = false;
             return false;
@@ -481,11 +527,16 @@ impl Raft {
             .and_then(|marks| marks.own.as_ref())
             .filter(|_| refusal.is_none());
         let store = newest.map(wire::store_mark_from_proto).or(known);
-        let hashes = answer
-            .state_hashes
-            .into_iter()
-            .map(|state| (state.index, state.hash))
-            .collect();
+        statuses.links.note_report(id, answer.links.into_iter());
+        if answer.wall_ms > 0 {
+            let its_time = Duration::from_millis(answer.wall_ms);
+            statuses.wall.note_peer(id, its_time);
+        }
+        let new_hashes = answer.state_hashes.into_iter();
+        hashes.extend(new_hashes.map(|state| (state.index, state.hash)));
+        while hashes.len() > HASHES {
+            hashes.pop_first();
+        }
         let program = Program {
             release: answer.release,
             known_version: Version(answer.known_version),
@@ -584,6 +635,9 @@ impl Raft {
             .compare_states(&membership.voter_ids().collect());
 
         let statuses = self.peers().statuses();
+        let is_member = |id: NodeId| membership.get_node(&id).is_some();
+        statuses.wall.retain_peers(is_member);
+        (statuses.links).review(is_member, &membership.voter_ids().collect());
         let members = membership.nodes().map(|(id, _)| statuses.program(*id));
         statuses.trial.follow(&members.collect::<Vec<_>>());
         answered

@@ -214,7 +214,7 @@ impl Peers {
 
     /// A client on the connection to this node. A new one is opened after its address or this node's certificate has changed.
     pub(crate) fn client(&self, id: NodeId, member: &Member) -> Result<PeerStub, Status> {
-        let address = self.0.routes.get(&id).unwrap_or(&member.address);
+        let address = self.address_of(id, member);
         let tls = self.0.tls.borrow().clone();
         let mut connections = self
             .0
@@ -226,12 +226,7 @@ impl Peers {
                 kept.channel.clone()
             }
             _ => {
-                let _there = self.0.runtime.enter();
-                let channel = Self::connect(id, address, &tls).map_err(|e| {
-                    Status::invalid_argument(format!(
-                        "node {id} cannot be reached at `{address}`: {e}"
-                    ))
-                })?;
+                let channel = self.open(id, address, &tls)?;
                 let (address, opened) = (address.clone(), Instant::now());
                 connections.insert(
                     id,
@@ -245,11 +240,30 @@ impl Peers {
                 channel
             }
         };
-        Ok(
-            PeerServiceClient::with_interceptor(channel, StoreAuth(self.statuses().own_key()))
-                .max_decoding_message_size(MAX_MESSAGE)
-                .max_encoding_message_size(MAX_MESSAGE),
-        )
+        Ok(self.stub(channel))
+    }
+
+    /// A client on a connection that no other call shares.
+    pub(super) fn separate_client(&self, id: NodeId, member: &Member) -> Result<PeerStub, Status> {
+        let tls = self.0.tls.borrow().clone();
+        Ok(self.stub(self.open(id, self.address_of(id, member), &tls)?))
+    }
+
+    fn address_of<'a>(&'a self, id: NodeId, member: &'a Member) -> &'a String {
+        self.0.routes.get(&id).unwrap_or(&member.address)
+    }
+
+    fn stub(&self, channel: Channel) -> PeerStub {
+        PeerServiceClient::with_interceptor(channel, StoreAuth(self.statuses().own_key()))
+            .max_decoding_message_size(MAX_MESSAGE)
+            .max_encoding_message_size(MAX_MESSAGE)
+    }
+
+    fn open(&self, id: NodeId, address: &str, tls: &PeerTls) -> Result<Channel, Status> {
+        let _there = self.0.runtime.enter();
+        Self::connect(id, address, tls).map_err(|e| {
+            Status::invalid_argument(format!("node {id} cannot be reached at `{address}`: {e}"))
+        })
     }
 
     fn connect(
@@ -316,6 +330,7 @@ impl Peers {
 
     /// The next call opens a new connection, unless one was opened since the unanswered call.
     pub(super) fn no_answer(&self, from: NodeId, within: Duration) -> Status {
+        self.statuses().links().suspect(from);
         let mut connections = self
             .0
             .connections

@@ -171,7 +171,7 @@ impl Appends {
             return Ok(None);
         };
         let request = decode_entries(message).await.map_err(invalid)?;
-        // A stream of entries may last for days, and each heartbeat has its own. So only the first request gets the measured time.
+        // A stream may last for days, so only its first request gets the measured time. On a slow link, each heartbeat has its own stream.
         let promise = std::mem::replace(&mut self.promise, lease(self.raft.0.round_trip));
         self.raft
             .check_leader(self.caller, &request.vote, promise)?;
@@ -314,7 +314,8 @@ impl PeerService for PeerServer {
         let caller = self.certified(&request)?;
         // But a release that is too old would take any answer for the sign of a working member.
         self.raft.peers().require_release(caller)?;
-        Ok(Response::new(self.raft.peers().statuses().answer(caller)))
+        let statuses = self.raft.peers().statuses();
+        Ok(Response::new(statuses.answer(caller, request.into_inner())))
     }
 
     async fn report(&self, request: Request<pb::ReportRequest>) -> Reply<pb::ReportResponse> {

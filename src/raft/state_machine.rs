@@ -42,7 +42,7 @@ const HASHED_SERVICES: usize = 250;
 /// How many entries are applied before their proposers hear of them.
 const APPLY_BATCH: usize = 64;
 /// How many of these hashes a node remembers, because its peers may be a little behind.
-const HASHES: usize = 16;
+pub(super) const HASHES: usize = 16;
 
 /// The state machine. Clones share the state.
 #[derive(Clone)]

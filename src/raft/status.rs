@@ -6,7 +6,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::peer_status::{self, Program};
 use super::types::position;
-use super::{Member, Raft};
+use super::{BrokenLink, Member, Raft};
+use quorate_base::runtime::ClockError;
 use quorate_rules::{NodeId, Position};
 
 /// One member, as this node knows it.
@@ -29,6 +30,7 @@ pub struct MemberStatus {
     pub refused: Option<String>,
     /// What to install there, if its release is too old to take part.
     pub needs_upgrade: Option<String>,
+    pub clock_error: Option<ClockError>,
 }
 
 /// The cluster as this node knows it.
@@ -79,6 +81,11 @@ impl Raft {
                     .refusal(*id)
                     .map(|reason| peer_status::explain(*id, reason)),
                 needs_upgrade: statuses.needs_upgrade(*id),
+                clock_error: if *id == self.id() {
+                    statuses.wall().own_error()
+                } else {
+                    statuses.wall().peer_error(*id)
+                },
             }
         });
         Status {
@@ -90,6 +97,16 @@ impl Raft {
             snapshot: metrics.snapshot.map(|id| id.index()),
             fatal: metrics.running_state.err().map(|e| e.to_string()),
         }
+    }
+
+    /// The links that work only in part, as far as this node and the peers that answer it know.
+    pub fn broken_links(&self) -> Vec<BrokenLink> {
+        self.peers().statuses().links().broken()
+    }
+
+    /// How far this node's clock is from those of most nodes, if it is wrong.
+    pub fn clock_error(&self) -> Option<ClockError> {
+        self.peers().statuses().wall().own_error()
     }
 
     /// SHA-256 of the state, in hex, and the last entry that it contains. Nodes with the same last entry have the same hash.

@@ -32,6 +32,7 @@ use std::fs::File;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use nix::fcntl::Flock;
@@ -49,10 +50,11 @@ use self::meta::{Meta, MetaError, MetaFile};
 use self::recent::{Recent, RecentEntry};
 use self::syncs::DurableWrites;
 use self::writer::{Change, Job, Writer};
-use super::types::{Entry, LogId, TypeConfig, Vote};
+use super::types::{Entry, LogId, LoggedCommand, TypeConfig, Vote};
 use super::wire;
 use quorate_base::runtime::run_blocking;
 use quorate_proto::raft as pb;
+use quorate_rules::{Action, Report};
 
 /// The longest entry, in bytes. One message to a peer must have room for it.
 pub(crate) const MAX_ENTRY: usize = 1024 * 1024;
@@ -69,9 +71,18 @@ struct Shared {
     durable: DurableWrites,
     tail: Mutex<Meta>,
     recent: Mutex<Recent>,
+    /// From this index on, the log has only reports without news.
+    calm_from: AtomicU64,
     /// Declared after everything that uses files, so that it is unlocked last.
     _lock: Flock<File>,
     released: DropGuard,
+}
+
+fn has_no_news(entry: &Entry) -> bool {
+    let openraft::EntryPayload::Normal(LoggedCommand::Current(logged)) = &entry.payload else {
+        return false;
+    };
+    matches!(&logged.command.action, Action::Reports(reports) if reports.iter().all(Report::has_no_news))
 }
 
 impl LogStore {
@@ -118,6 +129,7 @@ impl LogStore {
             durable,
             tail: Mutex::new(meta),
             recent: Mutex::default(),
+            calm_from: AtomicU64::new(u64::MAX),
             _lock: dir.lock,
             released,
         })))
@@ -406,8 +418,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.tail().committed = committed;
-        self.0.writer.send(Job::Committed(committed))
+        let before = std::mem::replace(&mut self.tail().committed, committed);
+        let can_wait = before.next_index() >= self.0.calm_from.load(Ordering::Relaxed);
+        self.0.writer.send(Job::Committed {
+            committed,
+            can_wait,
+        })
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
@@ -432,6 +448,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 return Err(io::Error::other(format!(
                     "entry {index} does not follow {last:?}"
                 )));
+            }
+            if has_no_news(&entry) {
+                self.0.calm_from.fetch_min(index, Ordering::Relaxed);
+            } else {
+                self.0.calm_from.store(u64::MAX, Ordering::Relaxed);
             }
             let body = wire::entry_to_proto(&entry).encode_to_vec();
             let record = format::write_record(index, &hash, &body);

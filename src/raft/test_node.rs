@@ -34,6 +34,7 @@ pub(super) async fn start(id: NodeId) -> (Raft, Disk) {
         round_trip: Duration::from_millis(100),
         tls: watch::channel(tls).1,
         snapshot_every: 10_000,
+        wall: quorate_base::runtime::WallClock::default(),
         routes: BTreeMap::new(),
         history: None,
     };

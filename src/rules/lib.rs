@@ -140,9 +140,9 @@ pub use self::reports::gate::GateSample;
 pub use self::reports::heartbeat_trail::ArrivedHeartbeat;
 pub use self::reports::node::{
     ActionChecks, Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, DnsOpinion, ENDPOINTS_LIMIT,
-    Endpoint, NAMED_SERVICES_LIMIT, Observation, Outcome, REASON_LIMIT, REPORT_LIMIT, RecordChecks,
-    Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, TROUBLES_LIMIT, ZONES_LIMIT,
-    clean,
+    Endpoint, LinkFault, NAMED_SERVICES_LIMIT, Observation, Outcome, REASON_LIMIT, REPORT_LIMIT,
+    RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT,
+    TROUBLES_LIMIT, ZONES_LIMIT, clean,
 };
 pub use self::reports::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};
 pub use self::reports::replication::{

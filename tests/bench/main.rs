@@ -28,6 +28,7 @@ mod replay;
 mod slow;
 mod table;
 mod wear;
+mod wide;
 mod year;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -39,7 +40,7 @@ use table::Table;
 type Part = fn(&mut Table, u32);
 
 /// `tests/run.sh` reads this list.
-const PARTS: [(&str, Part); 13] = [
+const PARTS: [(&str, Part); 14] = [
     ("busy", busy::measure),
     ("outages", outages::measure),
     ("grey", grey::measure),
@@ -48,6 +49,7 @@ const PARTS: [(&str, Part); 13] = [
     ("mass", mass::measure),
     ("growth", growth::measure),
     ("wear", wear::measure),
+    ("wide", wide::measure),
     ("leaders", leaders::measure),
     ("slow", slow::measure),
     ("probes", probes::measure),

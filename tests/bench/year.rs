@@ -151,6 +151,7 @@ async fn lead(cluster: &Cluster) -> (Raft, u64) {
         round_trip: Timing::default().round_trip,
         tls: watch::channel(cluster.node_tls(node.id)).1,
         snapshot_every: SNAPSHOT_EVERY,
+        wall: quorate::runtime::WallClock::default(),
         routes: BTreeMap::new(),
         history: Some(Arc::new(history.expect("a history"))),
     };

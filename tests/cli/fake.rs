@@ -430,6 +430,7 @@ impl Membership for Fake {
             leader: *id == 1 && !is_alone,
             applied_index: Some(7),
             matched_index: Some(8),
+            warnings: vec![],
             silent_ms: Some(40),
             certificate_expires: expires(*id).then_some(prost_types::Timestamp {
                 seconds: 1_796_000_000,

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::cluster::half_broken::{await_risk, await_status};
 use crate::cluster::stage::{Health, POLICY, Regions, Watch};
 use crate::common::cluster::{Cluster, EAST, SOON, WEST, ZONE, until};
 use crate::common::dns_server::DnsServer;
@@ -59,10 +60,16 @@ async fn a_node_with_a_full_disk_warns_and_ends_and_the_others_fail_over() {
             .success()
     );
     node.start();
-    until("the node warns", SOON, || {
-        node.log().contains("the disk is nearly full").then_some(())
-    });
-    cluster.leader();
+    await_risk(&cluster, None);
+    fs::write(data.join("ballast"), vec![0; 56 << 20]).unwrap();
+    await_risk(&cluster, Some("is nearly full"));
+    await_status(&cluster, &format!("the disk of node {leader}"));
+    assert!(
+        cluster
+            .node(leader)
+            .log()
+            .contains("the disk is nearly full")
+    );
     cluster.ctl(&["member", "lead", &leader.to_string()]).ok();
 
     let ballast = data.join("ballast");

@@ -14,7 +14,7 @@ use crate::common::netns::{Cut, Net};
 pub struct World {
     // Dropped in this order: processes before their network.
     pub cluster: Cluster,
-    server: DnsServer,
+    pub server: DnsServer,
     pub regions: Regions,
     pub controls: [Region; 2],
     pub net: Net,

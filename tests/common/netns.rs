@@ -184,6 +184,36 @@ impl Net {
         self.rule(from, Cut::Sites, "output", &["ip", "daddr", &ip, "drop"]);
     }
 
+    /// Drops the packets from one site to a port of another. The other's own connections still work.
+    pub fn close_port(&self, site: u8, port: u16, to_site: u8) {
+        let (ip, port) = (self.site(to_site).to_string(), port.to_string());
+        self.rule(
+            site,
+            Cut::Sites,
+            "input",
+            &["ip", "saddr", &ip, "tcp", "dport", &port, "drop"],
+        );
+    }
+
+    /// Drops the packets above 1,400 bytes between two sites, and tells neither. Each has a rule.
+    pub fn lose_large_packets(&self, site: u8, other: u8) {
+        let ip = self.site(other).to_string();
+        let large = ["meta", "length", ">", "1400", "drop"];
+        self.rule(
+            site,
+            Cut::Sites,
+            "input",
+            &[&["ip", "saddr", &ip], &large[..]].concat(),
+        );
+        let own = self.site(site).to_string();
+        self.rule(
+            other,
+            Cut::Sites,
+            "input",
+            &[&["ip", "saddr", &own], &large[..]].concat(),
+        );
+    }
+
     /// Forwards a port of a site's loopback to one of our addresses, because calls without TLS go only to loopback.
     pub fn lead_loopback(&self, site: u8, port: u16, target: SocketAddr) {
         let (port, target) = (port.to_string(), target.to_string());

@@ -19,6 +19,7 @@ pub async fn begin_with_version_0(cluster: &Cluster) -> u64 {
         round_trip: std::time::Duration::from_millis(100),
         tls: watch::channel(cluster.node_tls(node.id)).1,
         snapshot_every: 1_000,
+        wall: quorate::runtime::WallClock::default(),
         routes: BTreeMap::new(),
         machine_type: ClusterState::TYPE,
         history: None,

@@ -141,6 +141,7 @@ impl Cluster {
             round_trip: ROUND_TRIP,
             tls: watch::channel(self.pki.node(id)).1,
             snapshot_every: self.snapshot_every,
+            wall: quorate::runtime::WallClock::default(),
             history: None,
             routes: routes
                 .map(|((_, to), link)| (*to, link.address.to_string()))

@@ -533,6 +533,7 @@ async fn a_leader_gives_the_state_of_each_release_the_version_of_the_last_one() 
             round_trip: Duration::from_millis(100),
             tls: watch::channel(Pki::new(CLUSTER).tls("node-1")).1,
             snapshot_every: 1_000,
+            wall: quorate::runtime::WallClock::default(),
             routes: BTreeMap::new(),
             machine_type: ClusterState::TYPE,
             history: None,

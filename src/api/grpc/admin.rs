@@ -131,10 +131,15 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::ListServicesRequest>,
     ) -> Reply<v1::ListServicesResponse> {
-        let consistency = parse::consistency(request.into_inner().consistency);
-        let look = |state: &ClusterState| {
+        let v1::ListServicesRequest {
+            consistency,
+            service: wanted,
+        } = request.into_inner();
+        let consistency = parse::consistency(consistency);
+        let look = move |state: &ClusterState| {
             let applied = state.services().iter();
             applied
+                .filter(|(name, _)| wanted.is_empty() || name.as_str() == wanted)
                 .map(|(name, service)| v1::AppliedService {
                     name: name.to_string(),
                     toml: service.source().to_owned(),

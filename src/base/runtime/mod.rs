@@ -7,6 +7,7 @@
 pub mod simulated;
 pub mod telemetry;
 mod threads;
+mod wall_clock;
 
 use std::{
     io,
@@ -23,6 +24,7 @@ use tokio::runtime::Handle;
 use tonic::transport::{Channel, Endpoint};
 
 pub use self::threads::{run_blocking, run_blocking_in_turn, run_on};
+pub use self::wall_clock::{ClockError, WallClock};
 
 /// The common trait of both kinds of connection.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -31,24 +33,6 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
 /// A connection of either kind.
 pub type Connection = Box<dyn Io>;
-
-/// The wall clock. It serves people, schedules and the windows of a policy. No verdict depends on it.
-#[derive(Debug, Clone, Default)]
-pub struct WallClock {
-    #[cfg(feature = "testing")]
-    simulated: simulated::ClockShift,
-}
-
-impl WallClock {
-    /// The time since 1970.
-    pub fn now(&self) -> Duration {
-        #[cfg(feature = "testing")]
-        if let Some(now) = self.simulated.now() {
-            return now;
-        }
-        unix_time()
-    }
-}
 
 /// The time since 1970 by the system's clock, also in a simulation.
 pub fn unix_time() -> Duration {
@@ -67,12 +51,20 @@ pub fn raise_descriptor_limit() -> u64 {
     }
 }
 
-/// The free space on the disk of this directory, in bytes.
-pub fn free_bytes(dir: &Path) -> io::Result<u64> {
+/// The space of a disk, in bytes.
+#[derive(Debug, Clone, Copy)]
+pub struct DiskSpace {
+    pub free: u64,
+    pub total: u64,
+}
+
+/// The space of the disk that has this directory.
+pub fn disk_space(dir: &Path) -> io::Result<DiskSpace> {
     let disk = statvfs(dir)?;
-    #[allow(clippy::useless_conversion, reason = "it has 32 bits on macOS")]
-    let blocks = u64::from(disk.blocks_available());
-    Ok(blocks.saturating_mul(disk.fragment_size()))
+    #[allow(clippy::useless_conversion, reason = "they have 32 bits on macOS")]
+    let [free, total] = [disk.blocks_available(), disk.blocks()]
+        .map(|blocks| u64::from(blocks).saturating_mul(disk.fragment_size()));
+    Ok(DiskSpace { free, total })
 }
 
 /// Connects to one address.

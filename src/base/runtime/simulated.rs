@@ -3,12 +3,15 @@
 //! Only builds with the feature `testing` have it.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::Pin;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::Uri;
 
 use super::{Connection, WallClock};
@@ -20,6 +23,9 @@ pub trait Internet: Send + Sync {
 
     /// Takes a call of an HTTP API, and returns the status of the answer.
     fn call(&self, path: &str, body: &[u8]) -> u16;
+
+    /// Whether a message of this length gets through, in either direction, on a connection that the running host has opened to a node.
+    fn passes(&self, node: IpAddr, length: usize) -> bool;
 }
 
 /// A process runs one simulation, which sets this before its nodes start.
@@ -63,17 +69,75 @@ impl WallClock {
     /// A clock with this error.
     #[must_use]
     pub fn shifted(by: ClockShift) -> Self {
-        Self { simulated: by }
+        let mut clock = Self::default();
+        clock.simulated = by;
+        clock
     }
 }
 
 /// Connects for tonic.
-pub async fn dial(uri: Uri) -> io::Result<TokioIo<turmoil::net::TcpStream>> {
+pub async fn dial(uri: Uri) -> io::Result<TokioIo<FilteredStream>> {
     let (host, port) = (
         uri.host().unwrap_or_default().to_owned(),
         uri.port_u16().unwrap_or_default(),
     );
-    Ok(TokioIo::new(
-        turmoil::net::TcpStream::connect((host, port)).await?,
-    ))
+    let stream = turmoil::net::TcpStream::connect((host, port)).await?;
+    Ok(TokioIo::new(FilteredStream {
+        peer: stream.peer_addr()?.ip(),
+        stream,
+        is_stuck: false,
+    }))
+}
+
+/// The caller's end of a connection. TCP delivers in order, so nothing arrives after a message that [`Internet::passes`] has dropped.
+pub struct FilteredStream {
+    stream: turmoil::net::TcpStream,
+    peer: IpAddr,
+    is_stuck: bool,
+}
+
+impl FilteredStream {
+    fn passes(&mut self, length: usize) -> bool {
+        let internet = INTERNET.get();
+        self.is_stuck |= internet.is_some_and(|internet| !internet.passes(self.peer, length));
+        !self.is_stuck
+    }
+}
+
+impl AsyncRead for FilteredStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        if self.passes(buffer.filled().len() - before) {
+            return Poll::Ready(Ok(()));
+        }
+        buffer.set_filled(before);
+        Poll::Pending
+    }
+}
+
+impl AsyncWrite for FilteredStream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        if self.passes(bytes.len()) {
+            Pin::new(&mut self.stream).poll_write(context, bytes)
+        } else {
+            Poll::Ready(Ok(bytes.len()))
+        }
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
 }

@@ -362,6 +362,12 @@ fn certificates(what: &str, text: &str) -> Result<Vec<CertificateDer<'static>>, 
     pem::certificates(text).map_err(|why| invalid(what, why))
 }
 
+/// Whether the certificate has begun and not ended, by this machine's clock.
+pub fn is_valid_now(certificate: &CertificateDer<'_>) -> bool {
+    x509_parser::parse_x509_certificate(certificate)
+        .is_ok_and(|(_, parsed)| parsed.validity().is_valid())
+}
+
 /// When a DER certificate expires.
 pub fn expiry(der: &[u8]) -> Result<SystemTime, IdentityError> {
     let (_, certificate) = X509Certificate::from_der(der)

@@ -19,7 +19,7 @@ use quorate_rules::ServiceName;
 use quorate_stored::recording::{Decoder, Item};
 
 /// The largest file that is read, in bytes.
-const FILE_LIMIT: u64 = 64 << 20;
+const FILE_LIMIT: u64 = 512 << 20;
 /// The first record of a recording ends within so many bytes.
 const HEADER_LIMIT: u64 = 1 << 20;
 
@@ -204,8 +204,14 @@ pub fn verify(verify: &Verify, screen: &mut Screen<'_>) -> Result<Exit, Failure>
 }
 
 fn summary_of(file: &Path) -> Result<Summary, Failure> {
-    let verified = files::read(file, FILE_LIMIT).and_then(|bytes| {
-        evidence::verify(&bytes).map_err(|faults| wrong(&file.display().to_string(), &faults))
+    let verified = files::read_if(file, FILE_LIMIT, evidence::begins).and_then(|bytes| {
+        let is_cut = bytes.len() as u64 >= files::START_LENGTH && !evidence::begins(&bytes);
+        let verified = if is_cut {
+            Err(vec![Fault::of_other_file()])
+        } else {
+            evidence::verify(&bytes)
+        };
+        verified.map_err(|faults| wrong(&file.display().to_string(), &faults))
     });
     match verified {
 Err(failure) if is_recording(file) => Err(failure.hint(

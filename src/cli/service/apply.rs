@@ -27,6 +27,8 @@ use quorate_service_file as service_file;
 use quorate_service_file::difference::{self, SettingChange};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// With more files or removals than this, a person reads only what needs attention, and the summary.
+const SHOWN_IN_FULL: usize = 30;
 
 /// What to apply, and how.
 #[derive(Debug, Args)]
@@ -144,6 +146,9 @@ impl Change<'_> {
         file.applied = true;
         done.results.push(file.preview.result());
         screen.event(&file, |Applied { preview, .. }| {
+            if done.is_brief && news.is_empty() {
+                return String::new();
+            }
             format!(
                 "{}: {}\n{news}",
                 printable(&preview.service),
@@ -167,6 +172,8 @@ impl Change<'_> {
 struct Done {
     results: Vec<ApplyResult>,
     removed: usize,
+    /// Whether a person gets only the summary, and news.
+    is_brief: bool,
 }
 
 /// One run of the command.
@@ -174,6 +181,8 @@ struct Run<'a> {
     arguments: Arguments,
     session: &'a Session,
     present: Present,
+    /// Whether there are too many files to show each.
+    is_brief: bool,
 }
 
 pub(super) async fn run(
@@ -198,6 +207,7 @@ pub(super) async fn run(
     let session = &session.keeping_connection();
     let run = Run {
         present: Present::read(session, arguments.prune).await?,
+        is_brief: sources.len() > SHOWN_IN_FULL,
         arguments,
         session,
     };
@@ -232,7 +242,11 @@ pub(super) async fn run(
             .require_unchanged(plan.services(), session)
             .await?;
     }
-    let (files, mut done) = (plan.files.len() + plan.successors.len(), Done::default());
+    let files = plan.files.len() + plan.successors.len();
+    let mut done = Done {
+        is_brief: run.is_brief || plan.removals.len() > SHOWN_IN_FULL,
+        ..Done::default()
+    };
     let outcome = run.carry_out(plan, &mut done, screen).await;
     if has_summary {
         writeln!(screen.out, "in all: {}", done.describe(files))?;
@@ -425,7 +439,9 @@ impl Run<'_> {
             }
         }
         let new_fences = Conflicts::of(services.iter().map(Option::as_ref));
-        for (name, old) in pruned {
+        let is_brief = pruned.len() > SHOWN_IN_FULL;
+        let mut queue = Queue::new(pruned, "removals are previewed");
+        while let Some((name, old)) = queue.next(screen)? {
             let heirs: Vec<_> = old
                 .iter()
                 .flat_map(|old| new_fences.shared_with(old))
@@ -442,9 +458,15 @@ impl Run<'_> {
                 .flat_map(|old| old.records)
                 .filter(is_taken)
                 .collect();
-            plan.removals
-                .push(Removal::preview(name.clone(), &taken, self.session, screen).await?);
+            let removal = Removal::preview(name.clone(), &taken, self.session).await?;
+            if !is_brief || removal.needs_attention() {
+                removal.show(screen)?;
+            }
+            plan.removals.push(removal);
             plan.taken.extend(taken.iter().map(ToString::to_string));
+        }
+        if is_brief {
+            Removal::show_all(&plan.removals, screen)?;
         }
         for (_, successor) in plan
             .successors
@@ -503,7 +525,7 @@ impl Run<'_> {
     ) -> Result<Vec<(&'s Source, Applied)>, Failure> {
         let is_alone = files.len() == 1;
         let mut previews = vec![];
-        let mut queue = Queue::new(files, "compared");
+        let mut queue = Queue::new(files, "files are compared");
         while let Some(first) = queue.next(screen)? {
             let texts = queue.files.iter().map(|source| source.text.as_str());
             let mut answer = self
@@ -574,7 +596,12 @@ impl Run<'_> {
         let has_news = !(preview.changes.is_empty() && warnings.is_empty() && settings.is_empty())
             || preview.consequences.is_some()
             || preview.failover_time.is_some();
-        if screen.format == Output::Table && (has_news || self.arguments.dry_run) {
+        let is_shown = if self.is_brief {
+            preview::needs_attention(&preview) || !settings.is_empty()
+        } else {
+            has_news || self.arguments.dry_run
+        };
+        if screen.format == Output::Table && is_shown {
             screen
                 .out
                 .write_all(preview::describe(&preview, &settings, warnings).as_bytes())?;
@@ -637,7 +664,7 @@ impl Run<'_> {
             file,
             answer: None,
         };
-        let mut queue = Queue::new(files.into_iter().map(change).collect(), "applied");
+        let mut queue = Queue::new(files.into_iter().map(change).collect(), "files are applied");
         while let Some(mut change) = queue.next(screen)? {
             if change.needs_call()
                 && let Err(failure) = self.send(&mut change, &mut queue.files).await
@@ -727,10 +754,17 @@ impl Run<'_> {
         done: &mut Done,
         screen: &mut Screen<'_>,
     ) -> Result<(), Failure> {
-        for mut removal in removals {
+        let mut queue = Queue::new(removals, "services are removed");
+        while let Some(mut removal) = queue.next(screen)? {
             removal.carry_out(self.session).await?;
             done.removed += 1;
-            screen.event(&removal, Removal::done)?;
+            screen.event(&removal, |removal| {
+                if done.is_brief && !removal.has_news() {
+                    String::new()
+                } else {
+                    removal.done()
+                }
+            })?;
         }
         Ok(())
     }

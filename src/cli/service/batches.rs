@@ -26,7 +26,7 @@ pub(super) struct Queue<T> {
     pub files: VecDeque<T>,
     total: usize,
     reported_at: Instant,
-    /// What is done to the files, such as `applied`.
+    /// What is done to the files, such as `files are applied`.
     verb: &'static str,
 }
 
@@ -45,7 +45,7 @@ impl<T> Queue<T> {
         if self.reported_at.elapsed() >= PROGRESS_INTERVAL && !self.files.is_empty() {
             self.reported_at = Instant::now();
             let done = self.total - self.files.len();
-            screen.progress(&format!("{done} of {} files are {}", self.total, self.verb))?;
+            screen.progress(&format!("{done} of {} {}", self.total, self.verb))?;
         }
         Ok(self.files.pop_front())
     }
@@ -60,7 +60,7 @@ mod tests {
     fn long_work_reports_how_far_it_is() {
         let (mut out, mut err) = (vec![], vec![]);
         let mut screen = Screen::new(Output::Table, &mut out, &mut err);
-        let mut queue = Queue::new(vec!['a', 'b', 'c'], "applied");
+        let mut queue = Queue::new(vec!['a', 'b', 'c'], "files are applied");
         assert_eq!(queue.next(&mut screen).unwrap(), Some('a'));
         queue.reported_at -= PROGRESS_INTERVAL;
         assert_eq!(queue.next(&mut screen).unwrap(), Some('b'));

@@ -97,7 +97,7 @@ pub async fn run(
         Command::Apply(arguments) => apply::run(arguments, &connection.session()?, screen).await,
         Command::HealthChecks(arguments) => health_checks::run(arguments, screen),
         Command::List => {
-            let answer = list(&connection.session()?).await?;
+            let answer = list("", &connection.session()?).await?;
             screen.answer(&answer, |answer| {
                 let row = |service: &AppliedService| {
                     [
@@ -119,7 +119,8 @@ pub async fn run(
         }
         Command::Remove { name, yes } => {
             let session = connection.session()?;
-            let mut removal = Removal::preview(name, &[], &session, screen).await?;
+            let mut removal = Removal::preview(name, &[], &session).await?;
+            removal.show(screen)?;
             if !yes {
                 screen.event(&removal, |_| String::new())?;
                 ask(screen)?;
@@ -130,8 +131,10 @@ pub async fn run(
     }
 }
 
-async fn list(session: &Session) -> Result<ListServicesResponse, Failure> {
+/// All services if `only` is empty.
+async fn list(only: &str, session: &Session) -> Result<ListServicesResponse, Failure> {
     let request = v1::ListServicesRequest {
+        service: only.to_owned(),
         consistency: session.consistency(),
     };
     session
@@ -140,7 +143,7 @@ async fn list(session: &Session) -> Result<ListServicesResponse, Failure> {
 }
 
 async fn find(name: &str, session: &Session) -> Result<AppliedService, Failure> {
-    let found = list(session)
+    let found = list(name, session)
         .await?
         .services
         .into_iter()

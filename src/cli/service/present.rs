@@ -14,6 +14,7 @@ impl Present {
     pub async fn read(session: &Session, needs_all: bool) -> Result<Self, Failure> {
         let request = v1::ListServicesRequest {
             consistency: v1::Consistency::Linearizable.into(),
+            service: String::new(),
         };
         let call = session.call(Kind::Read, request, Admin::list_services);
         let services = match call.await {

@@ -18,6 +18,13 @@ pub(super) fn ask(screen: &mut Screen<'_>) -> Result<(), Failure> {
     )
 }
 
+/// Whether a person must read it even among hundreds. A new service that only takes over its records does not count.
+pub(super) fn needs_attention(preview: &PreviewServiceResponse) -> bool {
+    let is_notable =
+        |change: &ServiceChange| change.confirm || change.hint.is_some() || change.unread;
+    preview.consequences.is_some() || preview.changes.iter().any(is_notable)
+}
+
 /// What a file would change.
 pub(super) fn describe(
     preview: &PreviewServiceResponse,

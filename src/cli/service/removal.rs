@@ -25,12 +25,11 @@ pub(super) struct Removal {
 }
 
 impl Removal {
-    /// Shows a person what it would do. Another service takes over the records in `taken`, so those do not stay behind.
+    /// Asks what it would do. Another service takes over the records in `taken`, so those do not stay behind.
     pub async fn preview(
         service: String,
         taken: &[Record],
         session: &Session,
-        screen: &mut Screen<'_>,
     ) -> Result<Self, Failure> {
         let request = v1::PreviewServiceRequest {
             remove: service.clone(),
@@ -63,14 +62,6 @@ impl Removal {
                 change.hint = None;
             }
         }
-        if screen.format == Output::Table {
-            let (name, changes) = (printable(&service), describe_changes(&changes));
-            let ends = consequences
-                .as_ref()
-                .map(consequences::describe)
-                .unwrap_or_default();
-            write!(screen.out, "{name} would be removed\n{changes}{ends}")?;
-        }
         Ok(Self {
             service,
             removed: false,
@@ -79,6 +70,43 @@ impl Removal {
             news: String::new(),
             confirmation,
         })
+    }
+
+    /// Shows a person what it would do.
+    pub fn show(&self, screen: &mut Screen<'_>) -> Result<(), Failure> {
+        if screen.format == Output::Table {
+            let (name, changes) = (printable(&self.service), describe_changes(&self.changes));
+            let ends = self.consequences.as_ref().map(consequences::describe);
+            let ends = ends.unwrap_or_default();
+            write!(screen.out, "{name} would be removed\n{changes}{ends}")?;
+        }
+        Ok(())
+    }
+
+    /// Whether it does more than every removal does.
+    pub fn needs_attention(&self) -> bool {
+        self.consequences.is_some() || self.changes.iter().any(|change| change.subject == "lease")
+    }
+
+    /// Names each service, and says once what every removal does.
+    pub fn show_all(removals: &[Self], screen: &mut Screen<'_>) -> Result<(), Failure> {
+        if screen.format == Output::Table {
+            let names: Vec<_> = removals
+                .iter()
+                .map(|removal| printable(&removal.service))
+                .collect();
+            writeln!(
+                screen.out,
+                "! {} services would be removed. Their records and fences stay in DNS, and nobody moves them any more: {}",
+                names.len(),
+                names.join(", ")
+            )?;
+        }
+        Ok(())
+    }
+
+    pub fn has_news(&self) -> bool {
+        !self.news.is_empty()
     }
 
     pub async fn carry_out(&mut self, session: &Session) -> Result<(), Failure> {

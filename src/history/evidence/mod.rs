@@ -19,6 +19,7 @@
 
 mod document;
 mod judge;
+mod outline;
 mod steps;
 mod sums;
 mod verify;
@@ -28,7 +29,7 @@ use std::fmt;
 use serde::Serialize;
 
 pub use document::{ExportInfo, canonical_text, export};
-pub use verify::{ServiceSummary, Summary, check_continuation, check_head, verify};
+pub use verify::{ServiceSummary, Summary, begins, check_continuation, check_head, verify};
 
 /// The name of the format, which every file contains.
 const FORMAT: &str = "quorate evidence";
@@ -44,6 +45,10 @@ pub struct Fault {
 }
 
 impl Fault {
+    pub fn of_other_file() -> Self {
+        Self::new("the file", "not an export of evidence")
+    }
+
     fn new(at: impl Into<String>, what: impl Into<String>) -> Self {
         Self {
             at: at.into(),

@@ -22,15 +22,22 @@ pub(super) fn content(document: &Map<String, Value>) -> Value {
 
 /// Everything that changed since the document was sealed, by JSON pointer.
 pub(super) fn check(document: &Map<String, Value>) -> Vec<Fault> {
+    compare(document, &sums(&content(document)))
+}
+
+/// The same, with the sums of the content already computed.
+pub(super) fn compare(
+    document: &Map<String, Value>,
+    computed: &BTreeMap<String, Hash>,
+) -> Vec<Fault> {
     let Ok(stored) =
         BTreeMap::<String, Hash>::deserialize(document.get("sums").unwrap_or(&Value::Null))
     else {
         return vec![Fault::new("/sums", "not a table of sums")];
     };
-    let computed = sums(&content(document));
     let stored_hash = document.get("hash").and_then(Value::as_str);
     // If the content still matches the hash, any difference comes from a changed sum.
-    let content_is_intact = stored_hash == Some(&hash(&computed));
+    let content_is_intact = stored_hash == Some(&hash(computed));
     let pointers: BTreeSet<&String> = stored.keys().chain(computed.keys()).collect();
     let mut faults = vec![];
     for pointer in pointers {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::{FORMAT, Fault, VERSION, document::canonical_text, judge::judge, sums};
+use super::outline::{Comparison, Outline, parse_part};
+use super::{FORMAT, Fault, VERSION, judge::judge, sums};
 use quorate_rules::{Hash, RulesVersion, Service, Switch, digest};
 use quorate_service_file as service_file;
 use quorate_stored::upgrade::NewerFormat;
@@ -74,37 +75,48 @@ pub fn verify(bytes: &[u8]) -> Result<Summary, Vec<Fault>> {
         let valid = bytes.get(..error.valid_up_to()).unwrap_or_default();
         vec![Fault::new(end_of(valid), "not UTF-8")]
     })?;
-    let document: Value = serde_json::from_str(text).map_err(|error| {
-        let at = format!("line {}, column {}", error.line(), error.column());
-        vec![Fault::new(at, format!("not JSON: {error}"))]
-    })?;
+    let outline = Outline::parse(text).map_err(|fault| vec![fault])?;
+    let version = outline.fields.get("version").and_then(Value::as_u64);
     // Nothing else is known about a later version, so nothing else can be a fault.
-    if let Some(version) = document["version"]
-        .as_u64()
-        .filter(|version| *version > u64::from(VERSION))
-    {
-        return Err(vec![Fault::new(
-            "/version",
-            NewerFormat::version(version).to_string(),
-        )]);
+    if let Some(version) = version.filter(|version| *version > u64::from(VERSION)) {
+        let newer = NewerFormat::version(version).to_string();
+        return Err(vec![Fault::new("/version", newer)]);
     }
+
     let mut faults = vec![];
-    let summary = check_document(&document, &mut faults);
-    let canonical = canonical_text(&document);
-    if text != canonical {
-        let same = text
-            .bytes()
-            .zip(canonical.bytes())
-            .take_while(|(a, b)| a == b)
-            .count();
+    if outline
+        .fields
+        .get("format")
+        .is_none_or(|format| format != FORMAT)
+    {
+        faults.push(Fault::new(
+            "/format",
+            format!("this program reads `{FORMAT}`"),
+        ));
+    }
+    if version.is_none_or(|version| version == 0) {
+        faults.push(Fault::new(
+            "/version",
+            format!("this program reads versions 1 to {VERSION}"),
+        ));
+    }
+    let mut comparison = Comparison::new(bytes);
+    let services =
+        check_content(&outline, &mut comparison, &mut faults).map_err(|fault| vec![fault])?;
+    if let Some(same) = comparison.finish() {
         let what = "not as it was exported: every byte counts, also blanks and the order of keys";
         faults.push(Fault::new(end_of(&bytes[..same]), what));
     }
-    match summary {
-        Some(summary) if faults.is_empty() => Ok(summary),
-        _ if faults.is_empty() => Err(vec![Fault::new("the file", "not an export of evidence")]),
-        _ => Err(faults),
+    if !faults.is_empty() {
+        return Err(faults);
     }
+    summarise(&outline.fields, services).ok_or_else(|| vec![Fault::of_other_file()])
+}
+
+/// Whether a file with this start can be evidence. Each export begins with the field `exported`.
+pub fn begins(start: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(start);
+    text.contains("\"exported\"") || text.contains(FORMAT)
 }
 
 /// Where a text ends, as editors count.
@@ -114,60 +126,73 @@ fn end_of(text: &[u8]) -> String {
     format!("line {line}, column {column}")
 }
 
-fn check_document(document: &Value, faults: &mut Vec<Fault>) -> Option<Summary> {
-    let Value::Object(fields) = document else {
-        return None;
-    };
-    if document["format"] != FORMAT {
-        faults.push(Fault::new(
-            "/format",
-            format!("this program reads `{FORMAT}`"),
-        ));
-    }
-    if document["version"]
-        .as_u64()
-        .is_none_or(|version| version == 0)
-    {
-        faults.push(Fault::new(
-            "/version",
-            format!("this program reads versions 1 to {VERSION}"),
-        ));
-    }
+/// Checks the files, each service and the sums. Fails only if a service cannot be parsed.
+fn check_content(
+    Outline { fields, chains }: &Outline<'_>,
+    comparison: &mut Comparison<'_>,
+    faults: &mut Vec<Fault>,
+) -> Result<BTreeMap<String, ServiceSummary>, Fault> {
     let files = fields
         .get("files")
         .map(|files| check_files(files, faults))
         .unwrap_or_default();
+    let mut computed = quorate_rules::sums(&sums::content(fields));
     let mut services = BTreeMap::new();
     let mut with_faults = vec![];
-    for (name, chain) in fields
-        .get("services")
-        .and_then(Value::as_object)
-        .into_iter()
-        .flatten()
-    {
-        match Chain::deserialize(chain) {
-            Ok(chain) => {
-                let before = faults.len();
-                services.insert(name.clone(), check_chain(name, &chain, &files, faults));
-                if faults.len() > before {
-                    with_faults.push(format!("/services/{name}/"));
-                }
-                check_chain_head(name, &chain, services[name].head.as_ref(), faults);
-            }
-            Err(error) => faults.push(Fault::new(name, format!("not a chain of bundles: {error}"))),
+
+    comparison.begin_object();
+    for (key, field) in fields {
+        comparison.key(key);
+        if key != "services" || chains.is_empty() {
+            comparison.value(field);
+            continue;
         }
+        computed.remove("/services");
+        comparison.begin_object();
+        for (name, text) in chains {
+            let chain = parse_part(name, text)?;
+            comparison.key(name);
+            comparison.value(&chain);
+            match Chain::deserialize(&chain) {
+                Ok(chain) => {
+                    let before = faults.len();
+                    let summary = check_chain(name, &chain, &files, faults);
+                    if faults.len() > before {
+                        with_faults.push(format!("/services/{name}/"));
+                    }
+                    check_chain_head(name, &chain, summary.head.as_ref(), faults);
+                    services.insert(name.clone(), summary);
+                }
+                Err(error) => {
+                    faults.push(Fault::new(name, format!("not a chain of bundles: {error}")))
+                }
+            }
+            let within =
+                |key: &str, value| Value::Object(Map::from_iter([(key.to_owned(), value)]));
+            computed.extend(quorate_rules::sums(&within(
+                "services",
+                within(name, chain),
+            )));
+        }
+        comparison.end_object();
     }
+    comparison.end_object();
+
     // The faults in the bundles have more exact places than the sums of the whole document.
     let is_known = |fault: &Fault| {
         with_faults
             .iter()
             .any(|service| fault.at.starts_with(service))
     };
-    faults.extend(
-        sums::check(fields)
-            .into_iter()
-            .filter(|fault| !is_known(fault)),
-    );
+    let of_sums = sums::compare(fields, &computed).into_iter();
+    faults.extend(of_sums.filter(|fault| !is_known(fault)));
+    Ok(services)
+}
+
+fn summarise(
+    fields: &Map<String, Value>,
+    services: BTreeMap<String, ServiceSummary>,
+) -> Option<Summary> {
     let header = Header::deserialize(fields.get("exported")?).ok()?;
     let hash = fields.get("hash")?.as_str()?.to_owned();
     fields.get("services")?.as_object()?;
@@ -216,7 +241,7 @@ fn check_chain(
         let locate =
             |fault: Fault| Fault::new(format!("{name}, epoch {epoch}, {}", fault.at), fault.what);
         faults.extend(sums::check(bundle).into_iter().map(locate));
-        let link = match Link::deserialize(Value::Object(bundle.clone())) {
+        let link = match Link::deserialize(bundle) {
             Ok(link) => link,
             Err(error) => {
                 faults.push(Fault::new(

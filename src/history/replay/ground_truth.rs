@@ -11,6 +11,9 @@ use quorate_rules::{
     Site, Stamp, State, millis,
 };
 
+/// Other entries than reports make the endpoints be read at most this often.
+const ENDPOINTS_PAUSE: Duration = Duration::from_millis(250);
+
 /// What the last observations of most sites say about a region.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RegionHealth {
@@ -52,6 +55,8 @@ pub(super) struct GroundTruth {
     /// Each endpoint's region and interval.
     endpoints: BTreeMap<EndpointId, (RegionKey, Duration)>,
     catalogue_at: Option<u64>,
+    /// When `endpoints` was last filled.
+    endpoints_at: LogTime,
     /// In log order.
     pub changes: BTreeMap<Subject, Vec<(Stamp, RegionHealth)>>,
 }
@@ -65,7 +70,11 @@ impl GroundTruth {
                 self.update(stamp(state, *wall), state, None);
             }
             Step::Entry { command, .. } => {
-                let endpoints_changed = self.catalogue_at != Some(state.catalogue_at());
+                // A directory changes the endpoints a thousand times between two reports.
+                let is_report = matches!(command.action, Action::Reports(_));
+                let may_look =
+                    is_report || state.log_time().since(self.endpoints_at) >= ENDPOINTS_PAUSE;
+                let endpoints_changed = may_look && self.catalogue_at != Some(state.catalogue_at());
                 if endpoints_changed {
                     self.set_endpoints(state);
                 }
@@ -153,6 +162,7 @@ impl GroundTruth {
 
     fn set_endpoints(&mut self, state: &State) {
         self.catalogue_at = Some(state.catalogue_at());
+        self.endpoints_at = state.log_time();
         self.endpoints.clear();
         for endpoint in state.catalogue().endpoints {
             let region = (endpoint.service, endpoint.region);
@@ -178,15 +188,16 @@ impl GroundTruth {
         let mut touch = |id: EndpointId| {
             touched.extend(self.endpoints.get(&id).map(|(region, _)| region.clone()))
         };
-        let named: BTreeSet<EndpointId> = report.runs.iter().map(|run| run.endpoint).collect();
-        runs.retain(|id, _| {
-            let is_kept =
-                !report.lost.contains(id) && (!report.names_all_runs() || named.contains(id));
-            if !is_kept {
-                touch(*id);
+        let mut gone = report.lost.clone();
+        if report.names_all_runs() {
+            let named: BTreeSet<EndpointId> = report.runs.iter().map(|run| run.endpoint).collect();
+            gone.extend(runs.keys().filter(|id| !named.contains(id)));
+        }
+        for id in gone {
+            if runs.remove(&id).is_some() {
+                touch(id);
             }
-            is_kept
-        });
+        }
         for run in &report.runs {
             touch(run.endpoint);
             let known = runs.get(&run.endpoint);
@@ -210,7 +221,14 @@ impl GroundTruth {
 
     /// Notes each region whose health changed; looks at all regions, or at those in `only`.
     fn update(&mut self, stamp: Stamp, state: &State, only: Option<&BTreeSet<RegionKey>>) {
-        for (name, service) in state.services() {
+        let names: BTreeSet<&ServiceName> = match only {
+            Some(only) => only.iter().map(|(name, _)| name).collect(),
+            None => state.services().keys().collect(),
+        };
+        for name in names {
+            let Some(service) = state.services().get(name) else {
+                continue;
+            };
             for (region, endpoints) in service.config().regions.iter().zip(service.endpoints()) {
                 let key = (name.clone(), region.name.clone());
                 if only.is_some_and(|only| !only.contains(&key)) {

@@ -33,6 +33,7 @@ mod report;
 mod run_interpolator;
 mod steps;
 mod svg;
+mod watch_list;
 
 use std::{io, path::PathBuf, time::Duration};
 

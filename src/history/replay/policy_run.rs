@@ -8,6 +8,7 @@ use super::recorded_history::{AuthorisedSwitch, Pace, RecordedHistory, RecordedS
 use super::run_interpolator::RunInterpolator;
 use super::stamp;
 use super::steps::Step;
+use super::watch_list::WatchList;
 use quorate_rules::{
     Action, Cause, Command, Departure, Epoch, Intent, LogTime, Policy, Position, Response, Service,
     ServiceName, ServiceState, Stamp, State, StepReport,
@@ -69,6 +70,7 @@ pub(super) struct PolicyRun {
     /// The replay's epoch for each recorded switch that it repeats.
     epochs: BTreeMap<(ServiceName, Epoch), Epoch>,
     interpolator: RunInterpolator,
+    watch_list: WatchList,
     catalogue_at: Option<u64>,
     last: Option<Stamp>,
     pub switches: Vec<SimulatedSwitch>,
@@ -100,8 +102,12 @@ impl PolicyRun {
             } => self.apply_entry(*position, command, history),
             Step::Term(position) => self.state.enter_term(*position),
             Step::Voters { position, voters } => self.state.set_voters(*position, voters.clone()),
-            Step::Checkpoint(_) | Step::Gap { .. } | Step::Damage(_) => return,
+            Step::Checkpoint(_) | Step::Gap { .. } | Step::Damage(_) => {}
         }
+    }
+
+    /// Only reports need the endpoints, and a directory changes them a thousand times between two reports.
+    fn follow_endpoints(&mut self) {
         if self.catalogue_at != Some(self.state.catalogue_at()) {
             self.catalogue_at = Some(self.state.catalogue_at());
             self.interpolator
@@ -117,7 +123,7 @@ impl PolicyRun {
         recorded: Option<&Self>,
     ) {
         let Some(now) = self.last else { return };
-        for intent in self.state.due() {
+        for intent in self.watch_list.due(&self.state) {
             // Whether an open switch can be withdrawn depends on what was sent, so those withdrawals are repeated as recorded.
             if follows_from_state(&intent.cause) || self.has_pending(&intent.service) {
                 self.decide_switch(now, intent, history, recorded);
@@ -189,6 +195,7 @@ impl PolicyRun {
             state.keep_decisions_of(std::mem::take(&mut self.state));
         }
         self.interpolator.clear();
+        self.watch_list = WatchList::default();
         self.catalogue_at = None;
         let stamp = stamp(&state, wall);
         self.state = state;
@@ -220,6 +227,10 @@ impl PolicyRun {
         let opened = history
             .switch_at(position.index)
             .map(|recorded| recorded.switch.epoch);
+        if matches!(command.action.inner(), Action::Reports(_)) {
+            self.follow_endpoints();
+        }
+        self.watch_list.note(command.action.inner(), &self.state);
         match command.action.inner() {
             Action::Reports(reports) if !self.interpolator.is_idle() => {
                 let fill_in = |report| {

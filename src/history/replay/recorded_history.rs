@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::{WRITE, report::GapLine, stamp, steps::Step};
 use quorate_rules::{
     Action, Cause, Command, Departure, EndpointId, Epoch, Intent, LogTime, NodeId, Placement,
-    Position, RegionName, Report, Response, Service, ServiceName, ServiceState, Stamp, State,
-    human_duration,
+    Position, RegionName, Report, Response, Service, ServiceName, ServiceState, Services, Stamp,
+    State, human_duration,
 };
 use quorate_stored::recording::Damage;
 
@@ -74,13 +74,21 @@ pub(super) type Course = [(Stamp, Option<Placement>)];
 
 /// Which regions each service should answer with, and since when.
 #[derive(Debug, Default)]
-pub(super) struct Targets(BTreeMap<ServiceName, Vec<(Stamp, Option<Placement>)>>);
+pub(super) struct Targets {
+    courses: BTreeMap<ServiceName, Vec<(Stamp, Option<Placement>)>>,
+    /// The services at the last update.
+    seen: Services,
+}
 
 impl Targets {
     pub(super) fn update(&mut self, state: &State, stamp: Stamp) {
-        for (name, service) in state.services() {
+        let before = std::mem::replace(&mut self.seen, state.services().clone());
+        for name in state.services().changed_since(&before) {
+            let Some(service) = state.services().get(&name) else {
+                continue;
+            };
             let target = service.placement();
-            let course = self.0.entry(name.clone()).or_default();
+            let course = self.courses.entry(name).or_default();
             if course
                 .last()
                 .is_none_or(|(_, last)| last.as_ref() != target)
@@ -91,11 +99,14 @@ impl Targets {
     }
 
     pub(super) fn of(&self, service: &ServiceName) -> &Course {
-        self.0.get(service).map(Vec::as_slice).unwrap_or_default()
+        self.courses
+            .get(service)
+            .map(Vec::as_slice)
+            .unwrap_or_default()
     }
 
     pub(super) fn services(&self) -> impl Iterator<Item = &ServiceName> {
-        self.0.keys()
+        self.courses.keys()
     }
 }
 

@@ -86,7 +86,7 @@ fn webhook(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Arc<dy
 /// | `atomic` | boolean | `true` | `false` if it [writes in steps](provider-protocol.md#programs-that-write-in-steps) |
 /// | `testable` | boolean | `false` | `true` if the program handles the [requests](provider-protocol.md#programs-that-can-be-tested) of `provider test` |
 /// | `min_ttl` | 1 s to a day | none | Quorate raises a lower TTL to this |
-/// | `max_runs` | 1 to 1,000 | no limit | concurrent runs per node |
+/// | `max_runs` | 1 to 1,000 | only the [node's limit](limits.md) | concurrent runs per node |
 /// | `grade`, `timeout`, `rollouts` | | | as for [`webhook`](#providername-of-type-webhook) |
 fn exec(table: &Table<'_, '_>, _: Environment<'_>) -> Option<Arc<dyn Settings>> {
     let program = table.need("program").and_then(|value| absolute(&value));

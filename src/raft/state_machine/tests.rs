@@ -17,7 +17,10 @@ async fn the_leader_is_answered_while_the_state_is_locked() {
     tokio::spawn(async move {
         let vote = Vote::new_committed(1, 1);
         for index in 0..5_u64 {
-            follower.peers().statuses().answer(1);
+            follower
+                .peers()
+                .statuses()
+                .answer(1, quorate_proto::raft::GetStatusRequest::default());
             follower.check_leader(1, &vote, Duration::ZERO).unwrap();
             let request = AppendEntriesRequest {
                 vote,

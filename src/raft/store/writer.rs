@@ -47,7 +47,11 @@ pub(crate) enum Job {
         done: oneshot::Sender<io::Result<()>>,
     },
     /// Stores the committed index, without hurry.
-    Committed(Option<LogId>),
+    Committed {
+        committed: Option<LogId>,
+        /// The new entries change nothing but the time. So the next append may store the index, however late that comes.
+        can_wait: bool,
+    },
     /// Stores that the durable vote has won its election, without hurry.
     Won(Vote),
 }
@@ -143,6 +147,8 @@ struct Worker {
     writes: DurableWrites,
     /// Whether `meta` has something that is stored without hurry.
     is_dirty: bool,
+    /// Whether it has something that only the next write stores.
+    is_behind: bool,
     /// Whether the engine may still have purged entries.
     has_purged: bool,
     inserted: Arc<AtomicU64>,
@@ -165,6 +171,7 @@ impl Worker {
             meta,
             writes,
             is_dirty: false,
+            is_behind: false,
             has_purged: false,
             inserted: Arc::default(),
             failure: None,
@@ -194,7 +201,7 @@ impl Worker {
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
-        if self.is_dirty {
+        if self.is_dirty || self.is_behind {
             self.perform(Vec::new());
         }
         self.await_second_copy();
@@ -243,7 +250,7 @@ impl Worker {
                 Job::Append { done, .. } => done.io_completed(report()),
                 // The change is durable, even if the caller no longer waits.
                 Job::Change { done, .. } => drop(done.send(report())),
-                Job::Committed(_) | Job::Won(_) => {}
+                Job::Committed { .. } | Job::Won(_) => {}
             }
         }
         if outcome == Ok(true) {
@@ -277,8 +284,13 @@ impl Worker {
                     self.has_purged |= matches!(change, Change::Purged { .. });
                     self.meta.apply(change);
                 }
-                Job::Committed(committed) => {
-                    self.is_dirty |= self.meta.committed != *committed;
+                Job::Committed {
+                    committed,
+                    can_wait,
+                } => {
+                    let is_new = self.meta.committed != *committed;
+                    self.is_behind |= is_new;
+                    self.is_dirty |= is_new && !*can_wait;
                     self.meta.committed = *committed;
                 }
                 Job::Won(vote) => (self.meta.vote, self.is_dirty) = (Some(*vote), true),
@@ -303,7 +315,7 @@ impl Worker {
             sync.finish();
             histogram!("quorate_log_sync_seconds").record(began.elapsed());
             self.writes.set(self.meta.seq);
-            self.is_dirty = false;
+            (self.is_dirty, self.is_behind) = (false, false);
         }
         Ok(has_entries || has_changes)
     }

@@ -14,7 +14,7 @@ use crate::reports::verdict::Tally;
 use crate::sabotage::Sabotage;
 
 /// A node that has not reported for this long counts as silent.
-const SILENT: Duration = Duration::from_secs(10);
+pub(crate) const SILENT: Duration = Duration::from_secs(10);
 
 /// The voters and their reports at one moment of the log.
 #[derive(Debug, Clone, Copy)]

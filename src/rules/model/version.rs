@@ -191,6 +191,11 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether a report can name broken links and a scarce disk.
+    pub fn reports_node_faults(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether the hash that nodes compare covers notices and incidents too, as it does in Quorate 0.2.0 and 0.3.0.
     pub fn hashes_telling(self) -> bool {
         self < Self::V2

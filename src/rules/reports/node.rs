@@ -305,6 +305,34 @@ pub struct SelfCheck {
     /// What the checks of the services' set-ups have found. From version 3 on.
     #[serde(rename = "s", default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<SetupReport>,
+    /// Its links that work only in part, by peer. From version 3 on.
+    #[serde(rename = "l", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub broken_links: BTreeMap<NodeId, LinkFault>,
+    /// Its disk will soon be too full for it to run. From version 3 on.
+    #[serde(rename = "f", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_disk_scarce: bool,
+}
+
+/// What is wrong with the link to a peer that is alive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum LinkFault {
+    /// The peer's calls arrive, and calls to it get no answer.
+    OneWay,
+    LosesLargePackets,
+}
+
+impl LinkFault {
+    /// The fault with its likely cause. `from` and `to` are words such as `node 3 (rome)`.
+    pub fn describe(self, from: &str, to: &str) -> String {
+        match self {
+            Self::OneWay => format!(
+                "{from} cannot connect to {to}, although connections open the other way: look for a firewall"
+            ),
+            Self::LosesLargePackets => {
+                format!("the link between {from} and {to} loses large packets: check its MTU")
+            }
+        }
+    }
 }
 
 /// What a node makes of the nameservers' answers for a service without records, the best first.
@@ -463,6 +491,12 @@ impl Run {
 }
 
 impl Report {
+    /// Whether it says only that the node is alive, and that nothing has changed.
+    pub fn has_no_news(&self) -> bool {
+        let has_runs = !self.runs.is_empty() || !self.lost.is_empty() || !self.overdue.is_empty();
+        self.base.is_some() && !has_runs && self.self_check.is_none() && self.timing.is_none()
+    }
+
     /// The report within the limits that an honest node keeps. `None` if it names more endpoints than a cluster can have.
     #[must_use]
     pub fn bounded(mut self) -> Option<Self> {
@@ -497,8 +531,16 @@ impl Report {
             dns,
             lacks_public_port: _,
             setup,
+            broken_links,
+            is_disk_scarce: _,
         }) = &mut self.self_check
         {
+            broken_links.retain(|peer, _| {
+                peers
+                    .keys()
+                    .take(SELF_CHECK_LIMIT)
+                    .any(|known| known == peer)
+            });
             setup.iter_mut().for_each(SetupReport::bound);
             DnsOpinion::bound(dns);
             // A service that is left out counts as unchecked.

@@ -5,12 +5,14 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 use crate::decision::target::TargetName;
+use crate::health::electorate::SILENT;
 use crate::health::endpoints::thresholds;
 use crate::health::observed::EndpointState;
 use crate::log::command::Response;
-use crate::model::names::{EndpointId, NodeId, ServiceName};
+use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName};
 use crate::model::stamp::Stamp;
 use crate::reports::node::{Catalogue, Endpoint, Outcome, Report};
+use crate::reports::verdict::Verdict;
 use crate::state::State;
 
 impl State {
@@ -129,6 +131,21 @@ impl State {
                 .find(|ttl| self.log_time <= received_at.after(*ttl))
         };
         self.health.voters.keys().map(of_node).collect()
+    }
+
+    /// The longest time between two reports of a node in which no opinion expires, even if a report is late.
+    pub fn longest_report_interval(&self) -> Duration {
+        let shortest_ttl = self.file_index().opinion_ttls().next();
+        shortest_ttl.map_or(SILENT, |ttl| ttl.min(SILENT)) / 3
+    }
+
+    /// Whether no traffic is moving or waits to move. Otherwise log time must advance in small steps, because waits end by it.
+    pub fn is_calm(&self) -> bool {
+        self.services.values().all(|service| {
+            let is_up = |region: &RegionName| service.verdict(region) == Verdict::Up;
+            let is_moving = service.open().is_some() || service.pending().is_some();
+            !is_moving && service.rollout().is_none() && service.active_regions().all(is_up)
+        })
     }
 
     /// Every endpoint that the nodes must probe.

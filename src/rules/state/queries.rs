@@ -7,7 +7,7 @@ use crate::decision::rules::{Rule, RuleResult};
 use crate::decision::switch::{Intent, Switch};
 use crate::health::outages::clock::Moment;
 use crate::log::refusal::Refusal;
-use crate::model::names::{Epoch, RegionName, ServiceName};
+use crate::model::names::{EndpointId, Epoch, RegionName, ServiceName};
 use crate::model::stamp::Stamp;
 use crate::reports::verdict::Verdict;
 use crate::sabotage::Sabotage;
@@ -53,6 +53,18 @@ impl State {
             .values()
             .filter_map(|service| self.planner(service).due_for())
             .collect()
+    }
+
+    pub fn service_of(&self, endpoint: EndpointId) -> Option<&ServiceName> {
+        Some(&self.health.endpoints.get(&endpoint)?.service)
+    }
+
+    /// The bytes of all service files.
+    pub fn length_of_files(&self) -> usize {
+        self.services
+            .values()
+            .map(|service| service.source().len())
+            .sum()
     }
 
     /// The failover that a drill checks: to `to`, or to where one would go now. `None` without a second region.

@@ -409,7 +409,7 @@ impl Writer {
 }
 
 fn check_free_space(dir: &Path) -> io::Result<()> {
-    let free = runtime::free_bytes(dir)?;
+    let free = runtime::disk_space(dir)?.free;
     if free >= RESERVED_BYTES {
         return Ok(());
     }

@@ -29,6 +29,10 @@ pub struct Readiness {
     pub risks: Vec<Risk>,
     /// What works today and ends soon. Empty while there are defects.
     pub expiring: Vec<SetupFinding>,
+    /// A node that will soon stop, in words. `None` while there are defects.
+    pub full_disk: Option<String>,
+    /// A link between two nodes that works only in part, in words. It is no risk by itself.
+    pub broken_link: Option<String>,
 }
 
 /// Why traffic would not move.
@@ -101,6 +105,9 @@ impl ClusterState {
             debug_assert_eq!(readiness, self.assess(service, false));
         }
         if !Sabotage::BlindPromise.active() {
+            readiness.broken_link = self.broken_link();
+            let mut voters = self.voters().keys();
+            readiness.full_disk = voters.find_map(|node| self.full_disk(*node));
             readiness.set_setup(self.setup_findings(service).as_deref());
         }
         readiness
@@ -113,6 +120,8 @@ impl ClusterState {
             defects: self.defects_of_records(service),
             risks: vec![],
             expiring: vec![],
+            full_disk: None,
+            broken_link: None,
         };
         readiness.defects.extend(self.unproven_probes(service));
         let Some(active) = service.primary() else {
@@ -375,6 +384,7 @@ impl Readiness {
         if !self.defects.is_empty() {
             self.risks.clear();
             self.expiring.clear();
+            self.full_disk = None;
         }
     }
 
@@ -393,15 +403,23 @@ impl Readiness {
         if let Some(finding) = self.expiring.first() {
             return Some(finding.to_string());
         }
-        let first = self.risks.first()?;
+        let Some(first) = self.risks.first() else {
+            return self.full_disk.clone();
+        };
         let alike = self.risks.iter().filter(|risk| risk.gap == first.gap);
         let nodes: Vec<_> = alike
             .map(|risk| format!("{} ({})", risk.node, risk.site))
             .collect();
+        let why = match (&first.gap, &self.broken_link) {
+            (Gap::NoMajority, Some(link)) => Pointer::append(
+                first.gap.pointer(&self.service),
+                format!("no majority is left, because {link}"),
+            ),
+            (gap, _) => gap.describe(&self.service),
+        };
         Some(format!(
-            "no failover if node {} dies with the region: then {}",
-            nodes.join(" or "),
-            first.gap.describe(&self.service)
+            "no failover if node {} dies with the region: then {why}",
+            nodes.join(" or ")
         ))
     }
 

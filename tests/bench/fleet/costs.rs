@@ -19,7 +19,7 @@ const REST: Duration = Duration::from_secs(10);
 
 impl Fleet<'_> {
     /// The nodes, and then HAProxy.
-    pub(super) fn programs(&self) -> Vec<Program> {
+    pub fn programs(&self) -> Vec<Program> {
         let leader = self.leader();
         let pid = |node: &Node| node.pid().expect("it runs");
         let followers = self

@@ -90,7 +90,7 @@ fn request(input: &[u8]) {
             }
         }
         _ => {
-            let Ok(v1::ListServicesRequest { consistency }) = Message::decode(bytes) else {
+            let Ok(v1::ListServicesRequest { consistency, .. }) = Message::decode(bytes) else {
                 return;
             };
             let _ = parse::consistency(consistency);
@@ -142,7 +142,11 @@ fn requests() -> Vec<Vec<u8>> {
         ),
         with_kind(
             4,
-            v1::ListServicesRequest { consistency: 2 }.encode_to_vec(),
+            v1::ListServicesRequest {
+                consistency: 2,
+                service: "app".into(),
+            }
+            .encode_to_vec(),
         ),
         with_kind(
             5,

@@ -177,6 +177,8 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
     };
     let self_check = SelfCheck {
         lacks_public_port: true,
+        broken_links: [(2, quorate_rules::LinkFault::OneWay)].into(),
+        is_disk_scarce: true,
         setup: Some(quorate_rules::SetupReport {
             revision: 3,
             leader_term: Some(2),

@@ -100,7 +100,10 @@ impl Clients {
         let mut admin = AdminServiceClient::new(self.channel(node));
         let (evidence, files, members) = tokio::join!(
             join_all(requests),
-            admin.list_services(pb::ListServicesRequest { consistency: STALE }),
+            admin.list_services(pb::ListServicesRequest {
+                consistency: STALE,
+                service: String::new()
+            }),
             self.members_at(node),
         );
         reading.evidence = evidence.into_iter().flatten().collect();

@@ -93,6 +93,10 @@ events! {
         "split" => Split(node: Seat, other: Seat),
         "cut" => Cut(node: Seat, other: Seat),
         "one-way" => OneWay(sender: Seat, receiver: Seat),
+        /// Its own connections work, and those of other nodes to it hang.
+        "closed-port" => ClosedPort(node: Seat),
+        /// Its links to other nodes lose each message above 1,400 bytes.
+        "small-mtu" => SmallMtu(node: Seat),
         /// Its messages from and to other nodes wait.
         "pause" => Pause(node: Seat),
         /// About once a second, each link between nodes stands still until TCP has sent a lost packet again.
@@ -298,7 +302,15 @@ impl Fault {
         matches!(
             self,
             Self::Isolate(_) | Self::Split(..) | Self::Cut(..) | Self::OneWay(..) | Self::Pause(_)
-        )
+        ) || self.half_cut_node().is_some()
+    }
+
+    /// The node whose links it breaks only in part.
+    pub fn half_cut_node(&self) -> Option<Seat> {
+        match *self {
+            Self::ClosedPort(node) | Self::SmallMtu(node) => Some(node),
+            _ => None,
+        }
     }
 
     /// Whether it drops the messages from one node to another.

@@ -76,6 +76,8 @@ impl Script {
             Fault::PowerOff(seat)
             | Fault::Isolate(seat)
             | Fault::Pause(seat)
+            | Fault::ClosedPort(seat)
+            | Fault::SmallMtu(seat)
             | Fault::SlowDisk(seat, _)
             | Fault::DiskHangs(seat)
             | Fault::WrongClock(seat, _)

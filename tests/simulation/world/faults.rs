@@ -110,6 +110,8 @@ impl Faults {
         self.has_power(one)
             && self.has_power(other)
             && !self.pauses(one, other)
+            && (one == other
+                || !self.any(|fault| [Some(one), Some(other)].contains(&fault.half_cut_node())))
             && !self.any(|fault| fault.drops(one, other) || fault.drops(other, one))
     }
 }

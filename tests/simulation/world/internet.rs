@@ -65,6 +65,23 @@ impl Internet for SharedWorld {
         Ok(Box::new(client))
     }
 
+    fn passes(&self, node: IpAddr, length: usize) -> bool {
+        let Some(caller) = current_machine() else {
+            return true;
+        };
+        let world = self.lock();
+        let mut nodes = world.nodes.iter();
+        let Some((_, target)) = nodes.find(|(id, _)| crate::simulation::node::ip(**id) == node)
+        else {
+            return true;
+        };
+        !world.faults.any(|fault| match *fault {
+            Fault::ClosedPort(seat) => seat == target.seat,
+            Fault::SmallMtu(seat) => length > 1_400 && [caller.seat, target.seat].contains(&seat),
+            _ => false,
+        })
+    }
+
     fn call(&self, path: &str, body: &[u8]) -> u16 {
         let world = &mut *self.lock();
         world.inbox.receive(world.now, path, body);

@@ -34,6 +34,16 @@ impl File {
             return Err(OperationError::invalid("policy.waive", why));
         }
         let stored = state.services().get(&self.service.name);
+        let old_length = stored.map_or(0, |stored| stored.source().len());
+        if self.toml.len() > old_length
+            && state.length_of_files() - old_length + self.toml.len() > FILES_LIMIT
+        {
+            let why = format!(
+                "all service files together may have {} MiB, and with this one they would have more: shorten or remove others",
+                FILES_LIMIT >> 20
+            );
+            return Err(OperationError::invalid("toml", why));
+        }
         let warning = fit_fall(
             &mut self.service,
             &self.toml,
@@ -73,6 +83,9 @@ impl File {
         }
     }
 }
+
+/// How many bytes all files may have together. A snapshot must hold them with their earlier versions, and one answer must list them.
+const FILES_LIMIT: usize = 32 << 20;
 
 /// How many files may follow the first in one call. Their entries must not keep reports waiting.
 pub(super) const FOLLOWING_LIMIT: usize = 128;

@@ -34,7 +34,7 @@ impl FindingKind {
         ..Kind::new(
             "node",
             Condition::Warning,
-            "A node is silent, blind, stalled, behind or refused, or cannot write",
+            "A node is silent, blind, stalled, behind or refused, cannot write, or has a broken link, a wrong clock or a full disk",
         )
     });
 }
@@ -189,6 +189,32 @@ impl ClusterState {
             Some(site) => format!("{node} ({site})"),
             None => node.to_string(),
         }
+    }
+
+    /// Words for a node whose disk is nearly full.
+    pub fn full_disk(&self, node: NodeId) -> Option<String> {
+        let observations = self.electorate().live_observations(node)?;
+        observations.self_check.as_ref()?.is_disk_scarce.then(|| {
+            format!(
+                "the disk of node {} is nearly full, and the node stops when it is full: free some space",
+                self.name_node(node)
+            )
+        })
+    }
+
+    /// Words for the first link between voters that works only in part.
+    pub(crate) fn broken_link(&self) -> Option<String> {
+        self.voters().keys().find_map(|node| {
+            let check = self
+                .electorate()
+                .live_observations(*node)?
+                .self_check
+                .as_ref()?;
+            let mut links = check.broken_links.iter();
+            let (peer, fault) = links.find(|(peer, _)| self.voters().contains_key(peer))?;
+            let [from, to] = [*node, *peer].map(|id| format!("node {}", self.name_node(id)));
+            Some(fault.describe(&from, &to))
+        })
     }
 
     pub(crate) fn all_nodes_see(&self) -> bool {

@@ -222,14 +222,23 @@ fn at_risk(survey: &Survey<'_>) -> Option<Finding> {
     if !readiness.expiring.is_empty() {
         return Some(finding().with_command(survey.advice(Advice::Drill)));
     }
-    let gap = &readiness.risks.first()?.gap;
-    let explanation = if !survey.state.all_nodes_see() || matches!(gap, Gap::CannotWrite(_)) {
-        Some(FindingKind::NODE)
-    } else if !gap.is_about_regions() && few_sites(survey.state).is_some() {
-        Some(FindingKind::FEW_SITES)
-    } else {
-        None
+    let Some(Risk { gap, .. }) = readiness.risks.first() else {
+        return readiness.full_disk.is_some().then(|| {
+            let finding = finding().with_command(Advice::MemberList);
+            finding
+                .explained(Some(FindingKind::NODE))
+                .with_notice_if(false)
+        });
     };
+    let is_of_link = *gap == Gap::NoMajority && readiness.broken_link.is_some();
+    let explanation =
+        if !survey.state.all_nodes_see() || is_of_link || matches!(gap, Gap::CannotWrite(_)) {
+            Some(FindingKind::NODE)
+        } else if !gap.is_about_regions() && few_sites(survey.state).is_some() {
+            Some(FindingKind::FEW_SITES)
+        } else {
+            None
+        };
     Some(
         finding()
             .pointing(gap.pointer(survey.name))

@@ -1,5 +1,8 @@
 //! Runs a program that the operator installed on the node: for a provider, a channel, a guard or an action.
 
+mod budget;
+mod queue;
+
 use std::fs::File;
 use std::io::Read as _;
 use std::os::unix::fs::MetadataExt;
@@ -12,6 +15,8 @@ use nix::unistd::{AccessFlags, Pid, access, geteuid};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
+use self::budget::Slot;
+pub use self::budget::{Purpose, with_purpose};
 use crate::http::CallError;
 use crate::node_user::is_rehearsing;
 use crate::permissions::{command, explain_run, is_in_a_home};
@@ -67,7 +72,7 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Runs a program with this standard input, for at most `timeout`.
+/// Runs a program with this standard input, for at most `timeout`. It first waits for its turn, see [`Purpose`].
 pub async fn run(
     program: &Path,
     arguments: &[String],
@@ -85,6 +90,7 @@ pub async fn run_with(
     input: &str,
     extras: Extras,
 ) -> Result<RunResult, CallError> {
+    let mut slot = Slot::wait().await;
     // Somebody may have changed the program since the last check.
     check_program(program).map_err(CallError::NotSent)?;
     let shown = program.display();
@@ -123,7 +129,16 @@ pub async fn run_with(
         );
         Ok::<_, std::io::Error>((stdout?, stderr?, status?))
     };
-    let (stdout, stderr, status) = match tokio::time::timeout(timeout, communicate).await {
+    let ended = tokio::select! {
+        biased;
+        ended = tokio::time::timeout(timeout, communicate) => ended,
+        () = slot.evicted() => {
+            return Err(CallError::Unanswered(format!(
+                "{shown} was killed: it is slow, and too many of this node's programs hang"
+            )));
+        }
+    };
+    let (stdout, stderr, status) = match ended {
         Ok(Ok(result)) => result,
         Ok(Err(error)) => return Err(CallError::Unanswered(format!("{shown}: {error}"))),
         Err(_) => {
@@ -135,6 +150,7 @@ pub async fn run_with(
     };
     // The process has ended, so its number may now belong to another group.
     group.0 = None;
+    slot.note_end();
     if let Some(mut warden) = warden {
         // An error means that the program has killed its own group.
         let _ = warden.kill().await;
