@@ -112,3 +112,24 @@ pub fn expand_home(path: &Path) -> PathBuf {
         _ => path.to_owned(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_file_has_no_name_until_it_is_complete() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, names) = (dir.path().join("backup"), || {
+            dir.path().read_dir().unwrap().count()
+        });
+        let mut file = create(&path).unwrap();
+        file.write_all(b"whole").unwrap();
+        assert_eq!(names(), 0);
+        finish(file, &path).unwrap();
+        assert_eq!(
+            (names(), std::fs::read(&path).unwrap()),
+            (1, b"whole".to_vec())
+        );
+    }
+}

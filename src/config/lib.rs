@@ -457,7 +457,7 @@ fn tls(table: &Table<'_, '_>) -> Option<TlsSection> {
 /// | key | value | default | meaning |
 /// |---|---|---|---|
 /// | `round_trip` | 10 ms to 5 s | `"100ms"` | the time between two heartbeats, and the least round trip that is assumed. It sets the [election timeout](speed.md#the-leader-is-lost) |
-/// | `report` | 100 ms to 10 s | `"2s"` | the longest time between two reports to the leader. A node reports changes at once, and more often during a switch or for a short `opinion_ttl` |
+/// | `report` | 100 ms to 10 s | `"2s"` | the longest time between two reports to the leader. A node reports changes at once, and more often in an outage or for a short `opinion_ttl` |
 fn timing(table: &Table<'_, '_>) -> Timing {
     const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(5);
     let default = Timing::default();

@@ -312,6 +312,24 @@ mod tests {
     }
 
     #[test]
+    fn too_many_machines_are_the_only_mistake_of_their_file() {
+        let machines: Vec<_> = (0..1_000)
+            .map(|i| format!("[machine.m{i}]\nssh = 'same'\n"))
+            .collect();
+        let problems = parse(&format!("name = 'prod'\n{}", machines.concat()))
+            .err()
+            .unwrap();
+        let found: Vec<_> = problems
+            .iter()
+            .map(quorate_base::settings::diagnostic::Diagnostic::description)
+            .collect();
+        assert!(
+            matches!(&found[..], [only] if only.contains("this file has 1000")),
+            "{found:?}"
+        );
+    }
+
+    #[test]
     fn each_mistake_is_named_once_with_its_line_and_without_a_secret() {
         for (more, line, words) in [
             ("[log]\nlevel = 'loud'", 9, "the levels are"),

@@ -1,6 +1,6 @@
 //! The check `write`: where only an edit shows the right to write, the leader edits a scratch record in each zone (invariant 2).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use quorate_rules::{
     DomainName, ProviderName, Record, ServiceName, ServiceState, SetupCheck, SetupFinding,
     SetupOutcome,
 };
+use quorate_telling::ClusterState;
 
 /// How often the leader looks which zones are due. A new leader first waits this long, because a failover may need it.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -181,7 +182,14 @@ impl<L: Log> Leader<L> {
     async fn refused_in(&self, zones: &BTreeMap<ZoneKey, Zone>) -> RefusedServices {
         let mut attempts = self.scratch_edits.attempts.lock().await;
         attempts.retain(|key, _| zones.contains_key(key));
-        let mut refused = RefusedServices::new();
+
+        // Until this leader has tried a zone, what an earlier one has found there still holds.
+        let logged = self.log.with_state(ClusterState::leader_findings);
+        let mut refused = logged.map(|(_, refused)| refused).unwrap_or_default();
+        let untried = zones.iter().filter(|(key, _)| !attempts.contains_key(*key));
+        let untried: BTreeSet<_> = untried.flat_map(|(_, zone)| &zone.services).collect();
+        refused.retain(|name, _| untried.contains(name));
+
         for (key, attempt) in attempts.iter() {
             let Some(refusal) = &attempt.refusal else {
                 continue;

@@ -20,7 +20,7 @@ use quorate_base::runtime::WallClock;
 use quorate_leader::{ReportReply, TermClocks};
 use quorate_rules::{Report, millis};
 
-/// The longest time between two reports while traffic moves or waits to move.
+/// The longest time between two reports while a region is not up, or traffic moves.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The least time between an answer and the next report. When a whole region dies, the failures of its endpoints share a few reports.
 const SPACING: Duration = Duration::from_millis(30);

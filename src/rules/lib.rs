@@ -148,7 +148,7 @@ pub use self::reports::opinion::{LoggedRun, NodeObservations, Opinion, Threshold
 pub use self::reports::replication::{
     FASTEST_HEARTBEAT, Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL, SlowHeartbeat,
 };
-pub use self::reports::setup::{SetupFinding, SetupOutcome, SetupReport};
+pub use self::reports::setup::{LeaderRound, SetupFinding, SetupOutcome, SetupReport};
 pub use self::reports::timing::{ReportedStreak, StreakEnd, Timing};
 pub use self::reports::verdict::{CurrentVerdict, Decided, Tally, Verdict};
 pub use self::reports::warning::{WarningKind, Warnings};

@@ -15,6 +15,7 @@ mod fleet;
 mod grey;
 mod growth;
 mod haproxy;
+mod idle;
 mod leaders;
 mod load;
 mod mass;
@@ -40,7 +41,7 @@ use table::Table;
 type Part = fn(&mut Table, u32);
 
 /// `tests/run.sh` reads this list.
-const PARTS: [(&str, Part); 14] = [
+const PARTS: [(&str, Part); 15] = [
     ("busy", busy::measure),
     ("outages", outages::measure),
     ("grey", grey::measure),
@@ -50,6 +51,7 @@ const PARTS: [(&str, Part); 14] = [
     ("growth", growth::measure),
     ("wear", wear::measure),
     ("wide", wide::measure),
+    ("idle", idle::measure),
     ("leaders", leaders::measure),
     ("slow", slow::measure),
     ("probes", probes::measure),

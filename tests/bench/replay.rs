@@ -15,6 +15,7 @@ use crate::table::Table;
 const HOUR: u64 = 3_600_000;
 
 pub fn measure(table: &mut Table, rounds: u32) {
+    measure_calm_hour(table);
     let policy = "[policy]\nfall = 8\nquorum = 'all'\nfailback = 'automatic'\n";
     let file = tempfile::NamedTempFile::with_suffix(".toml").expect("a file");
     fs::write(&file, policy).expect("the policy");
@@ -42,6 +43,31 @@ pub fn measure(table: &mut Table, rounds: u32) {
             table.add(&row, QUORATE, took.as_secs_f64());
         }
     }
+}
+
+/// A calm day of 1,000 services would take long to record. So this is what a second calm hour adds to the first.
+fn measure_calm_hour(table: &mut Table) {
+    let file = |i| recording::service(&format!("s{i}"), 1, "2s", "");
+    let mut world = World::new(&(0..1_000).map(file).collect::<Vec<_>>(), 2_000);
+    let saved = tempfile::NamedTempFile::new().expect("a file");
+    let [one, two] = [1, 2].map(|hours| {
+        world.run(hours * HOUR);
+        fs::write(&saved, &world.bytes).expect("the recording");
+        let answer = quoratectl(&["history", "replay", &saved.path().display().to_string()]);
+        let took = answer.took.as_secs_f64();
+        answer.ok();
+        took
+    });
+    table.add(
+        "replay of 1,000 services: the first hour, with their creation, s",
+        QUORATE,
+        one,
+    );
+    table.add(
+        "replay of 1,000 services: a further calm hour, s",
+        QUORATE,
+        two - one,
+    );
 }
 
 /// The path of a day's recording. It takes minutes to make, so it is kept until the code that describes the day changes.

@@ -68,6 +68,37 @@ async fn zeros_are_refused_by_every_reader() {
 }
 
 #[test]
+fn a_file_of_another_kind_is_refused_by_its_first_bytes() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::File::create(dir.path().join("zeros"))
+        .unwrap()
+        .set_len(400 << 20)
+        .unwrap();
+    fs::write(
+        dir.path().join("json"),
+        format!("[{}0]", r#"{"a":1},"#.repeat(1 << 20)),
+    )
+    .unwrap();
+    for (line, cause) in [
+        ("history verify json", "not an export of evidence"),
+        ("history verify zeros", "not an export of evidence"),
+        ("backup --check zeros", "not a backup"),
+    ] {
+        let output = std::process::Command::new("prlimit")
+            .args([
+                "--data=300000000",
+                "--cpu=2",
+                crate::common::programs::quoratectl(),
+            ])
+            .args(line.split(' '))
+            .current_dir(&dir)
+            .env("XDG_CONFIG_HOME", "/nonexistent")
+            .output();
+        said(&output.unwrap()).ends(8).complains(cause);
+    }
+}
+
+#[test]
 fn a_replay_refuses_a_pipe_because_it_reads_twice() {
     let mut command = quoratectl(&["history", "replay", "/dev/stdin"]).into_std();
     said(&command.stdin(Stdio::piped()).output().unwrap())

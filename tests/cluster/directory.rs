@@ -146,3 +146,50 @@ async fn one_apply_moves_a_record_between_two_services() {
     );
     assert_eq!(stage.applied("shop"), shop);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
+async fn large_files_stop_at_their_limit_and_are_pruned_together() {
+    let Some(stage) = Stage::start().await else {
+        return;
+    };
+    let file = |name: &str, lines: usize| {
+        let comment = format!("# {}\n", "x".repeat(997));
+        format!(
+            "mode = 'observe'\n{}{}",
+            stage.file(name),
+            comment.repeat(lines)
+        )
+    };
+    (0..150).for_each(|i| stage.write(&format!("s{i:03}"), &file(&format!("s{i:03}"), 240)));
+    let apply = |more: &[&str]| {
+        let words = [
+            "--timeout",
+            "2m",
+            "service",
+            "apply",
+            "--yes",
+            &stage.directory,
+        ];
+        stage.cluster.ctl(&[&words[..], more].concat())
+    };
+    let refusal = apply(&[]);
+    assert!(
+        refusal.exit != 0 && refusal.stderr.contains("32 MiB"),
+        "{}",
+        refusal.stderr
+    );
+    let count = || {
+        stage.cluster.ctl(&["service", "list"]).ok()["services"]
+            .as_array()
+            .unwrap()
+            .len()
+    };
+    assert_eq!(count(), (32 << 20) / file("s000", 240).len());
+    assert_eq!(stage.applied("s007"), file("s007", 240));
+
+    (1..150).for_each(|i| fs::remove_file(format!("{}/s{i:03}.toml", stage.directory)).unwrap());
+    stage.write("s000", &file("s000", 239));
+    apply(&["--prune"]).ok();
+    assert_eq!((count(), stage.applied("s000")), (1, file("s000", 239)));
+}

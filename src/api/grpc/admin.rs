@@ -76,10 +76,22 @@ impl AdminService for Admin {
         let (caller, request) = split_caller(request)?;
         let preview = match parse::optional_name("remove", &request.remove)? {
             Some(service) => {
-                let preview = self
+                let names = request.following_removals.iter();
+                let names = names.map(|name| parse::name("following_removals", name));
+                let names: Vec<_> = names.collect::<Result<_, _>>()?;
+                let first = self
                     .operations
                     .preview_removal(&caller, service, request.view_only);
-                answers::removal_preview(preview.await?)
+                let mut answer = answers::removal_preview(first.await?);
+                if !names.is_empty() {
+                    let following = self.operations.preview_following_removals(&caller, names);
+                    answer.following = following
+                        .await?
+                        .into_iter()
+                        .map(answers::removal_preview)
+                        .collect();
+                }
+                answer
             }
             None => {
                 let previews =
@@ -121,10 +133,24 @@ impl AdminService for Admin {
             is_confirmed: request.confirmed,
             confirmation: request.confirmation,
         };
+        let mut following = vec![];
+        for removal in request.following {
+            following.push((
+                parse::name("following", &removal.service)?,
+                removal.confirmation,
+            ));
+        }
         let change = self.operations.remove_service(&caller, removal).await?;
-        Ok(Response::new(v1::RemoveServiceResponse {
-            consequences: answers::consequences(change.consequences),
-        }))
+        let answer = |consequences| v1::RemoveServiceResponse {
+            consequences: answers::consequences(consequences),
+            following: vec![],
+        };
+        let mut first = answer(change.consequences);
+        if !following.is_empty() {
+            let removed = self.operations.remove_following(&caller, following).await?;
+            first.following = removed.into_iter().map(answer).collect();
+        }
+        Ok(Response::new(first))
     }
 
     async fn list_services(

@@ -438,36 +438,8 @@ impl Run<'_> {
                 self.require_calm(name).await?;
             }
         }
-        let new_fences = Conflicts::of(services.iter().map(Option::as_ref));
-        let is_brief = pruned.len() > SHOWN_IN_FULL;
-        let mut queue = Queue::new(pruned, "removals are previewed");
-        while let Some((name, old)) = queue.next(screen)? {
-            let heirs: Vec<_> = old
-                .iter()
-                .flat_map(|old| new_fences.shared_with(old))
-                .collect();
-            let is_taken = |record: &Record| {
-                heirs
-                    .iter()
-                    .flat_map(|place| &services[*place])
-                    .flat_map(|it| &it.records)
-                    .any(|new| new.is_same(record))
-            };
-            let taken: Vec<_> = old
-                .into_iter()
-                .flat_map(|old| old.records)
-                .filter(is_taken)
-                .collect();
-            let removal = Removal::preview(name.clone(), &taken, self.session).await?;
-            if !is_brief || removal.needs_attention() {
-                removal.show(screen)?;
-            }
-            plan.removals.push(removal);
-            plan.taken.extend(taken.iter().map(ToString::to_string));
-        }
-        if is_brief {
-            Removal::show_all(&plan.removals, screen)?;
-        }
+        self.plan_removals(&mut plan, pruned, services, screen)
+            .await?;
         for (_, successor) in plan
             .successors
             .iter()
@@ -485,6 +457,48 @@ impl Run<'_> {
             )?;
         }
         Ok(plan)
+    }
+
+    /// `pruned` has each service without a file, and what its stored file says.
+    async fn plan_removals(
+        &self,
+        plan: &mut Plan<'_>,
+        pruned: Vec<(&String, Option<Service>)>,
+        services: &[Option<Service>],
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
+        let new_fences = Conflicts::of(services.iter().map(Option::as_ref));
+        let is_brief = pruned.len() > SHOWN_IN_FULL;
+        let names = pruned.iter().map(|(name, _)| (*name).clone()).collect();
+        let previews = Removal::preview_all(names, is_brief, self.session, screen).await?;
+        for ((_, old), mut removal) in pruned.into_iter().zip(previews) {
+            let heirs: Vec<_> = old
+                .iter()
+                .flat_map(|old| new_fences.shared_with(old))
+                .collect();
+            let is_taken = |record: &Record| {
+                heirs
+                    .iter()
+                    .flat_map(|place| &services[*place])
+                    .flat_map(|it| &it.records)
+                    .any(|new| new.is_same(record))
+            };
+            let taken: Vec<_> = old
+                .into_iter()
+                .flat_map(|old| old.records)
+                .filter(is_taken)
+                .collect();
+            removal.hand_over(&taken);
+            if !is_brief || removal.needs_attention() {
+                removal.show(screen)?;
+            }
+            plan.removals.push(removal);
+            plan.taken.extend(taken.iter().map(ToString::to_string));
+        }
+        if is_brief {
+            Removal::show_all(&plan.removals, screen)?;
+        }
+        Ok(())
     }
 
     /// The services that these files change, as the cluster has them.
@@ -756,7 +770,9 @@ impl Run<'_> {
     ) -> Result<(), Failure> {
         let mut queue = Queue::new(removals, "services are removed");
         while let Some(mut removal) = queue.next(screen)? {
-            removal.carry_out(self.session).await?;
+            removal
+                .carry_out(queue.files.make_contiguous(), self.session)
+                .await?;
             done.removed += 1;
             screen.event(&removal, |removal| {
                 if done.is_brief && !removal.has_news() {

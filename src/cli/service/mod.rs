@@ -119,13 +119,13 @@ pub async fn run(
         }
         Command::Remove { name, yes } => {
             let session = connection.session()?;
-            let mut removal = Removal::preview(name, &[], &session).await?;
+            let (mut removal, _) = Removal::preview(name, vec![], &session).await?;
             removal.show(screen)?;
             if !yes {
                 screen.event(&removal, |_| String::new())?;
                 ask(screen)?;
             }
-            removal.carry_out(&session).await?;
+            removal.carry_out(&mut [], &session).await?;
             screen.answer(&removal, Removal::done)
         }
     }

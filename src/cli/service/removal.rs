@@ -1,11 +1,12 @@
-//! Removes one service, after showing what stops, and what stays behind in DNS.
+//! Removes services, after showing what stops, and what stays behind in DNS.
 
 use serde::Serialize;
 
+use super::batches::{FOLLOWING, Queue};
 use super::preview::describe_changes;
 use quorate_client::connect::{Admin, Kind, Session};
 use quorate_client::consequences;
-use quorate_client::failure::Failure;
+use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Output, Screen, printable};
 use quorate_proto::v1::{self, ServiceChange};
 use quorate_rules::Record;
@@ -22,28 +23,64 @@ pub(super) struct Removal {
     news: String,
     #[serde(skip)]
     confirmation: String,
+    /// Whether a call has named it among its following removals.
+    #[serde(skip)]
+    was_sent: bool,
 }
 
 impl Removal {
-    /// Asks what it would do. Another service takes over the records in `taken`, so those do not stay behind.
+    /// Asks what the removal of `service` would do. The first of the `following` services may be previewed too.
     pub async fn preview(
         service: String,
-        taken: &[Record],
+        following: Vec<String>,
         session: &Session,
-    ) -> Result<Self, Failure> {
+    ) -> Result<(Self, Vec<Self>), Failure> {
         let request = v1::PreviewServiceRequest {
             remove: service.clone(),
             view_only: true,
+            following_removals: following.clone(),
             ..Default::default()
         };
-        let v1::PreviewServiceResponse {
-            mut changes,
-            consequences,
-            confirmation,
-            ..
-        } = session
+        let mut answer = session
             .call(Kind::Read, request, Admin::preview_service)
             .await?;
+        let new = |(service, preview): (String, v1::PreviewServiceResponse)| Self {
+            service,
+            removed: false,
+            changes: preview.changes,
+            consequences: preview.consequences,
+            news: String::new(),
+            confirmation: preview.confirmation,
+            was_sent: false,
+        };
+        let others = following
+            .into_iter()
+            .zip(std::mem::take(&mut answer.following));
+        Ok((new((service, answer)), others.map(new).collect()))
+    }
+
+    /// Previews these removals, in their order. If `is_brief`, the nodes read the records of only a few.
+    pub async fn preview_all(
+        services: Vec<String>,
+        is_brief: bool,
+        session: &Session,
+        screen: &mut Screen<'_>,
+    ) -> Result<Vec<Self>, Failure> {
+        let mut removals = vec![];
+        let mut queue = Queue::new(services, "removals are previewed");
+        while let Some(service) = queue.next(screen)? {
+            let count = if is_brief { FOLLOWING } else { 0 };
+            let following = queue.files.iter().take(count).cloned().collect();
+            let (first, others) = Self::preview(service, following, session).await?;
+            queue.files.drain(..others.len());
+            removals.push(first);
+            removals.extend(others);
+        }
+        Ok(removals)
+    }
+
+    /// Another service takes over these records, so they do not stay behind.
+    pub fn hand_over(&mut self, taken: &[Record]) {
         for record in taken {
             let (name, fence) = (record.to_string(), format!(" {} ", record.fence_name()));
             // A fence has a name of its own, or is described by its record.
@@ -52,24 +89,14 @@ impl Removal {
                     && (change.detail.contains(&fence)
                         || change.detail.contains(&format!(" {name} ")))
             };
-            changes.retain(|change| !is_its_fence(change));
-            for change in changes
-                .iter_mut()
-                .filter(|change| change.record.as_ref() == Some(&name))
-            {
+            self.changes.retain(|change| !is_its_fence(change));
+            let changes = self.changes.iter_mut();
+            for change in changes.filter(|change| change.record.as_ref() == Some(&name)) {
                 change.detail =
                     format!("{record} goes to another service, whose history begins again");
                 change.hint = None;
             }
         }
-        Ok(Self {
-            service,
-            removed: false,
-            changes,
-            consequences,
-            news: String::new(),
-            confirmation,
-        })
     }
 
     /// Shows a person what it would do.
@@ -83,9 +110,9 @@ impl Removal {
         Ok(())
     }
 
-    /// Whether it does more than every removal does.
+    /// Whether it ends a hold, or has other consequences of its own.
     pub fn needs_attention(&self) -> bool {
-        self.consequences.is_some() || self.changes.iter().any(|change| change.subject == "lease")
+        self.consequences.is_some()
     }
 
     /// Names each service, and says once what every removal does.
@@ -97,7 +124,7 @@ impl Removal {
                 .collect();
             writeln!(
                 screen.out,
-                "! {} services would be removed. Their records and fences stay in DNS, and nobody moves them any more: {}",
+                "! {} services would be removed. Their records and fences stay in DNS, nobody moves them any more, and jobs that need their leases stop: {}",
                 names.len(),
                 names.join(", ")
             )?;
@@ -109,18 +136,50 @@ impl Removal {
         !self.news.is_empty()
     }
 
-    pub async fn carry_out(&mut self, session: &Session) -> Result<(), Failure> {
+    /// Removes the service unless that is done. The first of the `later` ones may be removed too.
+    pub async fn carry_out(
+        &mut self,
+        later: &mut [Self],
+        session: &Session,
+    ) -> Result<(), Failure> {
+        if self.removed {
+            return Ok(());
+        }
+        let count = later.len().min(FOLLOWING);
+        let confirmed = |removal: &mut Self| {
+            removal.was_sent = true;
+            v1::ConfirmedRemoval {
+                service: removal.service.clone(),
+                confirmation: removal.confirmation.clone(),
+            }
+        };
         let request = v1::RemoveServiceRequest {
             service: self.service.clone(),
             confirmed: true,
             confirmation: self.confirmation.clone(),
+            following: later[..count].iter_mut().map(confirmed).collect(),
         };
-        let answer = session
+        let mut answer = match session
             .call(Kind::Write, request, Admin::remove_service)
-            .await?;
+            .await
+        {
+            // The earlier call has met an election, and removed more than it could say.
+            Err(failure) if failure.exit == Exit::NotFound && self.was_sent => {
+                self.removed = true;
+                return Ok(());
+            }
+            answer => answer?,
+        };
+        for (removal, answer) in later.iter_mut().zip(std::mem::take(&mut answer.following)) {
+            removal.note(answer);
+        }
+        self.note(answer);
+        Ok(())
+    }
+
+    fn note(&mut self, answer: v1::RemoveServiceResponse) {
         self.news = consequences::update(&mut self.consequences, answer.consequences);
         self.removed = true;
-        Ok(())
     }
 
     pub fn done(&self) -> String {

@@ -8,7 +8,8 @@ use tracing::{info, warn};
 
 use quorate_leader::RefusedServices;
 use quorate_rules::{
-    ServiceName, ServiceState, Services, SetupFinding, SetupOutcome, SetupReport, Verdict,
+    LeaderRound, ServiceName, ServiceState, Services, SetupFinding, SetupOutcome, SetupReport,
+    Verdict,
 };
 use quorate_setup_checks::Checked;
 
@@ -31,8 +32,8 @@ pub struct Book {
     queue: BTreeSet<(Instant, u64, ServiceName)>,
     /// The highest one that it has seen.
     revision: u64,
-    /// What the node has found as the leader, and in which term.
-    refused: Option<(u64, RefusedServices)>,
+    /// What the latest leader has found.
+    refused: Option<(LeaderRound, RefusedServices)>,
     is_reported: bool,
 }
 
@@ -121,10 +122,26 @@ impl Book {
         self.schedule(name, now + pause);
     }
 
+    /// What this node has found as the leader of `term`.
     pub(super) fn note_refused(&mut self, term: u64, services: RefusedServices) {
-        let refused = Some((term, services));
-        self.is_reported &= self.refused == refused;
-        self.refused = refused;
+        let number = match &self.refused {
+            Some((round, known)) if round.term == term && *known == services => return,
+            Some((round, _)) if round.term == term => round.number + 1,
+            _ => 0,
+        };
+        self.repeat_refused(LeaderRound { term, number }, services);
+    }
+
+    /// Takes a leader's findings, unless later ones are known.
+    pub(super) fn repeat_refused(&mut self, round: LeaderRound, services: RefusedServices) {
+        if self
+            .refused
+            .as_ref()
+            .is_none_or(|(known, _)| *known < round)
+        {
+            self.refused = Some((round, services));
+            self.is_reported = false;
+        }
     }
 
     /// What the node reports, if that has changed.
@@ -146,7 +163,7 @@ impl Book {
         Some(SetupReport {
             revision: first_unchecked.map_or(self.revision, |it| it.saturating_sub(1)),
             services,
-            leader_term: self.refused.as_ref().map(|(term, _)| *term),
+            leader_round: self.refused.as_ref().map(|(round, _)| *round),
         })
     }
 

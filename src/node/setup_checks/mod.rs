@@ -17,6 +17,7 @@ pub(super) use self::book::Book;
 use super::Node;
 use quorate_rules::{ServiceName, ServiceState, SetupFinding, Verdict};
 use quorate_setup_checks::{Checked, Request};
+use quorate_telling::ClusterState;
 
 /// How often the node looks which checks are due. A new service is not protected before its first one.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
@@ -57,8 +58,12 @@ impl Node {
             return false;
         };
         let leader = self.local_leader.borrow().clone();
+        let logged = self.raft.with_machine(ClusterState::leader_findings);
         let mut book = self.setup_book();
         book.follow(services, Instant::now());
+        if let Some((round, refused)) = logged {
+            book.repeat_refused(round, refused);
+        }
         if let Some(leader) = leader
             && let Some(refused) = leader.refused_services()
         {

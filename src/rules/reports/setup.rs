@@ -101,9 +101,19 @@ pub struct SetupReport {
     pub revision: u64,
     #[serde(rename = "s", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<ServiceName, Vec<SetupFinding>>,
-    /// The last term in which the node has made the leader's checks. Only the latest term's findings count.
+    /// When the leader made the findings that it has. Each node repeats the latest, so that they outlast that leader.
     #[serde(rename = "t", default, skip_serializing_if = "Option::is_none")]
-    pub leader_term: Option<u64>,
+    pub leader_round: Option<LeaderRound>,
+}
+
+/// Orders the results of the leaders' checks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LeaderRound {
+    #[serde(rename = "t")]
+    pub term: u64,
+    /// It rises whenever the results change.
+    #[serde(rename = "n")]
+    pub number: u64,
 }
 
 impl SetupReport {
@@ -174,7 +184,7 @@ mod tests {
             let mut report = SetupReport {
                 revision: 7,
                 services: (0..=FINDINGS_LIMIT).map(service).collect(),
-                leader_term: None,
+                leader_round: None,
             };
             report.bound();
             let all = report.services.values().flatten();

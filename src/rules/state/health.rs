@@ -9,7 +9,7 @@ use crate::health::electorate::SILENT;
 use crate::health::endpoints::thresholds;
 use crate::health::observed::EndpointState;
 use crate::log::command::Response;
-use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName};
+use crate::model::names::{EndpointId, NodeId, ServiceName};
 use crate::model::stamp::Stamp;
 use crate::reports::node::{Catalogue, Endpoint, Outcome, Report};
 use crate::reports::verdict::Verdict;
@@ -139,12 +139,15 @@ impl State {
         shortest_ttl.map_or(SILENT, |ttl| ttl.min(SILENT)) / 3
     }
 
-    /// Whether no traffic is moving or waits to move. Otherwise log time must advance in small steps, because waits end by it.
+    /// Whether all regions are up, and no traffic is moving. Otherwise log time must advance in small steps, because waits and
+    /// the times of an incident count in it.
     pub fn is_calm(&self) -> bool {
         self.services.values().all(|service| {
-            let is_up = |region: &RegionName| service.verdict(region) == Verdict::Up;
+            let mut verdicts = service.verdicts().values();
             let is_moving = service.open().is_some() || service.pending().is_some();
-            !is_moving && service.rollout().is_none() && service.active_regions().all(is_up)
+            !is_moving
+                && service.rollout().is_none()
+                && verdicts.all(|current| current.verdict == Verdict::Up)
         })
     }
 

@@ -1,6 +1,8 @@
 //! What the nodes' checks say of a service's set-up.
 
-use quorate_rules::{ServiceState, SetupFinding, SetupReport};
+use std::collections::BTreeMap;
+
+use quorate_rules::{LeaderRound, ServiceName, ServiceState, SetupFinding, SetupReport};
 
 use crate::state::ClusterState;
 
@@ -24,11 +26,21 @@ impl ClusterState {
         Some(agreed)
     }
 
-    /// The report of the latest leader that has made its checks. It counts after that leader's death, until the next one has results.
+    /// What the latest leader has found in its own checks.
+    pub fn leader_findings(&self) -> Option<(LeaderRound, BTreeMap<ServiceName, SetupFinding>)> {
+        let report = self.leader_setup_report()?;
+        let of_leader = report.services.iter().filter_map(|(name, findings)| {
+            let finding = findings.iter().find(|finding| finding.is_of_leader())?;
+            Some((name.clone(), finding.clone()))
+        });
+        Some((report.leader_round?, of_leader.collect()))
+    }
+
+    /// The report of the latest leader that has made its checks, or of a node that repeats its findings.
     fn leader_setup_report(&self) -> Option<&SetupReport> {
         let nodes = self.observations().values();
         let reports = nodes.filter_map(|node| node.self_check.as_ref()?.setup.as_ref());
-        reports.max_by_key(|report| report.leader_term)
+        reports.max_by_key(|report| report.leader_round)
     }
 
     /// Those of the voters that see.

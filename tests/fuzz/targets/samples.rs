@@ -181,7 +181,7 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
         is_disk_scarce: true,
         setup: Some(quorate_rules::SetupReport {
             revision: 3,
-            leader_term: Some(2),
+            leader_round: Some(quorate_rules::LeaderRound { term: 2, number: 1 }),
             services: [(
                 "app".parse().unwrap(),
                 vec![quorate_rules::SetupFinding {

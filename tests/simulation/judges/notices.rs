@@ -177,6 +177,8 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
             "watchdog" => {
                 verdict.watchdog_warnings.is_empty() && poll.up.contains(service.file().servers)
             }
+            // Such a world's replicas are always behind.
+            "replica-lag" if scene.world.replication_delay() > 10_000 => false,
             "frozen" => !poll.is_frozen,
             "drain" => !named.is_empty() && !poll.drained.meets(named),
             "rollout" => poll.rollout.is_none(),

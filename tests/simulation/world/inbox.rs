@@ -29,9 +29,9 @@ pub struct Inbox {
 
 impl Notice {
     /// Whether it is about the names of a service without records. A pager has the finding's key in the subject, and a summary
-    /// has the kind in words. A region that is down may give the same words as its cause.
+    /// has the kind in words. A notice about a region or about protection may begin with the same words, as what users suffer.
     pub fn is_about_names(&self) -> bool {
-        self.topic != "region-down"
+        !["region-down", "not-protected"].contains(&self.topic.as_str())
             && ["wrong-answer", "silent-nameserver"].iter().any(|kind| {
                 self.finding.starts_with(kind)
                     || self.subject.contains(kind)

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use futures::future::join_all;
+use tokio::task::unconstrained;
+
 use super::change::{ServiceChange, Subject, change};
+use super::file::FOLLOWING_LIMIT;
 use super::{leases, revision, without_records};
 use crate::cluster::Consistency;
 use crate::operations::caller::{Caller, Permission};
@@ -79,6 +83,70 @@ impl Operations {
         self.change(by, Action::RemoveService { service }).await
     }
 
+    /// Previews further removals from the state alone, up to the first service that does not exist.
+    pub async fn preview_following_removals(
+        &self,
+        caller: &Caller,
+        mut services: Vec<ServiceName>,
+    ) -> Result<Vec<RemovalPreview>, OperationError> {
+        caller.authorise(Permission::ChangeServices)?;
+        services.truncate(FOLLOWING_LIMIT);
+        let look = move |state: &ClusterState| {
+            let preview = |name: &ServiceName| {
+                let service = state.services().get(name)?;
+                let mut changes = left_unread(service.config());
+                changes.extend(leases::of_removal(service, state.log_time()));
+                Some(RemovalPreview {
+                    service: name.clone(),
+                    changes,
+                    confirmation: revision::name_of(Some(service.revision())),
+                    consequences: consequences::of_service(state, name, &removal_of(name)).ok()?,
+                })
+            };
+            services.iter().map_while(preview).collect()
+        };
+        // The preview of the first removal has confirmed the state.
+        Ok(self.cluster.read_all(Consistency::Stale, look).await?.0)
+    }
+
+    /// Removes services together, each with the confirmation of its preview. The answer ends before the first that was not removed.
+    pub async fn remove_following(
+        &self,
+        caller: &Caller,
+        mut removals: Vec<(ServiceName, String)>,
+    ) -> Result<Vec<Consequences>, OperationError> {
+        let by = caller.authorise(Permission::ChangeServices)?;
+        removals.truncate(FOLLOWING_LIMIT);
+        let _alone = self.service_changes.lock().await;
+        let look = move |state: &ClusterState| {
+            let foresee = |(name, confirmation): &(ServiceName, String)| {
+                let service = state.services().get(name);
+                service.filter(|service| {
+                    revision::name_of(Some(service.revision())) == *confirmation
+                })?;
+                let action = removal_of(name);
+                Some((consequences::of_service(state, name, &action).ok()?, action))
+            };
+            removals.iter().map_while(foresee).collect::<Vec<_>>()
+        };
+        // The commit of the first removal has confirmed the state.
+        let Ok((foreseen, _)) = self.cluster.read_all(Consistency::Stale, look).await else {
+            return Ok(vec![]);
+        };
+        let propose = async |(consequences, action): (Consequences, Action)| {
+            self.propose(by.clone(), action)
+                .await
+                .ok()
+                .map(|_| consequences)
+        };
+        // When a task has used up its budget, tokio wakes its futures in another order.
+        let removed = unconstrained(join_all(foreseen.into_iter().map(propose))).await;
+        Ok(removed
+            .into_iter()
+            .map_while(|consequences| consequences)
+            .collect())
+    }
+
     /// What this person would see in a preview now.
     async fn present_removal(
         &self,
@@ -105,9 +173,7 @@ impl Operations {
         let Some((service, of_leases, revision)) = found else {
             return Err(Refusal::NoService(name).into());
         };
-        let removal = Action::RemoveService {
-            service: name.clone(),
-        };
+        let removal = removal_of(&name);
         let consequences = consequences::foresee(self.cluster.as_ref(), &removal).await?;
         let inspection = InspectionRequest {
             service: Some(name.clone()),
@@ -126,6 +192,40 @@ impl Operations {
             consequences,
         })
     }
+}
+
+fn removal_of(name: &ServiceName) -> Action {
+    Action::RemoveService {
+        service: name.clone(),
+    }
+}
+
+/// Each record and its fence, without asking a provider.
+fn left_unread(service: &Service) -> Vec<ServiceChange> {
+    let mut changes = Vec::from_iter(
+        service
+            .records
+            .is_empty()
+            .then(|| without_records::end(&service.name)),
+    );
+    for record in &service.records {
+        let (detail, hint) = if service.observe_only {
+            (
+                format!("{record} stays as it is, and Quorate does not observe it any more"),
+                "",
+            )
+        } else {
+            (
+                format!("{record} and its fence stay as they are, and nobody moves them any more"),
+                "delete them at the DNS provider if nobody needs them",
+            )
+        };
+        changes.push(ServiceChange {
+            is_unread: true,
+            ..change(Subject::Dropped, Some(record), detail, hint, true)
+        });
+    }
+    changes
 }
 
 /// Each record as it answers now, and each fence.
