@@ -1,9 +1,10 @@
 //! What a calm node of ten services writes to its disk, and exchanges with its peers, scaled to a day.
 //!
-//! Each node has a network namespace, whose firewall counts the packets. `/proc/PID/io` counts the bytes that reach the device, but not the
-//! journal of the file system. To compare two releases, run the part with the `QUORATE_PROGRAMS` of each.
+//! Each node has a network namespace, whose firewall counts the packets, and a loop device with ext4, whose counters include the journal.
+//! To compare two releases, run the part with the `QUORATE_PROGRAMS` of each.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -17,6 +18,11 @@ use quorate::demo::region::Region;
 
 const WINDOW: Duration = Duration::from_mins(1);
 const DAY: Duration = Duration::from_hours(24);
+const ROWS: [&str; 3] = [
+    "idle: written at the device, GB a day",
+    "idle: flushes of the device, thousands a day",
+    "idle: to and from the peers, GB a day",
+];
 
 pub fn measure(table: &mut Table, _rounds: u32) {
     let net = Net::build(3).expect("namespaces");
@@ -32,7 +38,10 @@ pub fn measure(table: &mut Table, _rounds: u32) {
         timing: "",
         ..Place::local(rfc2136(bind.address(), bind.address()))
     };
-    let cluster = Cluster::start((1..=3).map(place).collect());
+    let mut cluster = Cluster::prepare((1..=3).map(place).collect());
+    let disks: Vec<_> = cluster.nodes.iter().map(Disk::for_data_of).collect();
+    cluster.form();
+    cluster.leader();
     for name in &names {
         let file = cluster.file(&format!("{name}.toml"), &service_file(name, &regions));
         cluster
@@ -46,32 +55,70 @@ pub fn measure(table: &mut Table, _rounds: u32) {
     }
 
     let figures = || {
-        cluster
-            .nodes
-            .iter()
-            .map(|node| [written(node), exchanged(node)])
-            .collect::<Vec<_>>()
+        let of_node = |(node, disk): (&Node, &Disk)| {
+            let (bytes, flushes) = disk.bytes_and_flushes();
+            [bytes / 1e9, flushes / 1e3, exchanged(node) / 1e9]
+        };
+        let nodes = cluster.nodes.iter().zip(&disks);
+        nodes.map(of_node).collect::<Vec<_>>()
     };
     let (before, began) = (figures(), Instant::now());
     sleep(WINDOW);
-    let scale = DAY.div_duration_f64(began.elapsed()) / 1e9;
+    let scale = DAY.div_duration_f64(began.elapsed());
     for ((node, before), after) in cluster.nodes.iter().zip(before).zip(figures()) {
         let role = if node.id == leader {
             "Quorate, leader"
         } else {
             "Quorate, follower"
         };
-        table.add(
-            "idle: written by the process, GB a day",
-            role,
-            (after[0] - before[0]) * scale,
-        );
-        table.add(
-            "idle: to and from the peers, GB a day",
-            role,
-            (after[1] - before[1]) * scale,
-        );
+        for (i, row) in ROWS.into_iter().enumerate() {
+            table.add(row, role, (after[i] - before[i]) * scale);
+        }
     }
+}
+
+/// A device of its own under a node's data, until it is dropped.
+struct Disk(PathBuf);
+
+impl Disk {
+    fn for_data_of(node: &Node) -> Self {
+        let (data, image) = (node.data(), node.home().join("disk"));
+        let file = fs::File::create(&image).expect("an image");
+        file.set_len(4 << 30).expect("a sparse image");
+        // A lazy file system would go on to write its tables during the measurement.
+        let options = "lazy_itable_init=0,lazy_journal_init=0";
+        run(Command::new("mkfs.ext4")
+            .args(["-q", "-E", options, "-d"])
+            .args([&data, &image]));
+        run(Command::new("mount").arg("-oloop").args([&image, &data]));
+        fs::remove_dir(data.join("lost+found")).expect("a new file system");
+        Self(data)
+    }
+
+    /// The fields are those of the kernel's Documentation/block/stat.rst.
+    fn bytes_and_flushes(&self) -> (f64, f64) {
+        let device = run(Command::new("findmnt").arg("-noMAJ:MIN").arg(&self.0));
+        let counters = Path::new("/sys/dev/block").join(device.trim()).join("stat");
+        let counters = fs::read_to_string(counters).expect("the device's counters");
+        let fields: Vec<f64> = counters.split_whitespace().flat_map(str::parse).collect();
+        (fields[6] * 512.0, fields[15])
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
+    }
+}
+
+fn run(command: &mut Command) -> String {
+    let output = command.output().expect("the program to start");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 fn service_file(name: &str, regions: &[Region; 2]) -> String {
@@ -91,16 +138,7 @@ fn service_file(name: &str, regions: &[Region; 2]) -> String {
 
 fn nft(node: &Node, script: &str) -> String {
     let space = node.place.netns.as_deref().expect("a namespace");
-    let output = Command::new("ip")
-        .args(["netns", "exec", space, "nft", script])
-        .output()
-        .expect("nft");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    run(Command::new("ip").args(["netns", "exec", space, "nft", script]))
 }
 
 /// All but the regions and BIND are peers.
@@ -119,18 +157,10 @@ fn count_packets(node: &Node, gateway: &str) {
 }
 
 fn exchanged(node: &Node) -> f64 {
-    number_after(&nft(node, "list counter ip tally peers"), "bytes")
-}
-
-fn written(node: &Node) -> f64 {
-    let io = fs::read_to_string(format!("/proc/{}/io", node.pid().expect("it runs")));
-    number_after(&io.expect("its counters"), "write_bytes:")
-}
-
-fn number_after(text: &str, word: &str) -> f64 {
-    let mut from_word = text.split_whitespace().skip_while(|found| *found != word);
-    from_word
-        .nth(1)
-        .and_then(|number| number.parse().ok())
-        .expect(word)
+    let counter = nft(node, "list counter ip tally peers");
+    let mut words = counter
+        .split_whitespace()
+        .skip_while(|word| *word != "bytes");
+    let bytes = words.nth(1).and_then(|number| number.parse().ok());
+    bytes.expect("a count of bytes")
 }

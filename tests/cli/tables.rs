@@ -354,7 +354,7 @@ async fn members() {
         json["members"][3],
         json!({ "id": 4, "site": "berlin", "address": "192.0.2.4:7700", "role": "learner", "leader": false,
                 "applied_index": 7, "matched_index": 8, "silent_ms": 40, "write_errors": [],
-                "certificate_expires": null, "health": "ok", "problem": "", "release": "0.3.0" })
+                "certificate_expires": null, "health": "ok", "problem": "", "release": "0.3.0", "warnings": [] })
     );
     world.run(&["member", "promote", "4"]).await.ends(0);
     world.run(&["member", "promote", "9"]).await.ends(4);

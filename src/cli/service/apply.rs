@@ -28,7 +28,7 @@ use quorate_service_file::difference::{self, SettingChange};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// With more files or removals than this, a person reads only what needs attention, and the summary.
-const SHOWN_IN_FULL: usize = 30;
+const SHOWN_IN_FULL: usize = 50;
 
 /// What to apply, and how.
 #[derive(Debug, Args)]

@@ -123,7 +123,9 @@ impl PolicyRun {
         recorded: Option<&Self>,
     ) {
         let Some(now) = self.last else { return };
-        for intent in self.watch_list.due(&self.state) {
+        let next = history.switches_after(now.index).first();
+        let next = next.map(|recorded| &recorded.switch.service);
+        for intent in self.watch_list.due(&self.state, next) {
             // Whether an open switch can be withdrawn depends on what was sent, so those withdrawals are repeated as recorded.
             if follows_from_state(&intent.cause) || self.has_pending(&intent.service) {
                 self.decide_switch(now, intent, history, recorded);

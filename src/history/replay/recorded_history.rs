@@ -353,7 +353,7 @@ impl RecordedHistory {
         found.ok().map(|i| &self.switches[i])
     }
 
-    fn switches_after(&self, index: u64) -> &[RecordedSwitch] {
+    pub(super) fn switches_after(&self, index: u64) -> &[RecordedSwitch] {
         &self.switches[self
             .switches
             .partition_point(|recorded| recorded.switch.authorised.index <= index)..]

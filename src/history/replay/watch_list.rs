@@ -54,7 +54,9 @@ impl WatchList {
     }
 
     /// The switches that are due now, as far as this look finds them.
-    pub(super) fn due(&mut self, state: &State) -> Vec<Intent> {
+    ///
+    /// `next` is the service of the recording's next switch. It is always asked, so that no sweep comes too late to repeat that switch.
+    pub(super) fn due(&mut self, state: &State, next: Option<&ServiceName>) -> Vec<Intent> {
         let (now, services) = (state.log_time(), state.services());
         let mut names = std::mem::take(&mut self.news);
         let before = std::mem::replace(&mut self.seen, services.clone());
@@ -80,6 +82,7 @@ impl WatchList {
             self.next_sweep = now.after(SWEEP_INTERVAL.max(TIME_FOR_EACH.saturating_mul(count)));
             names = self.watched.keys().cloned().collect();
         }
+        names.extend(next.cloned());
         names.sort_unstable();
         names.dedup();
         let asked = names.iter().filter_map(|name| services.get(name));
