@@ -189,7 +189,8 @@ async fn large_files_stop_at_their_limit_and_are_pruned_together() {
     assert_eq!(stage.applied("s007"), file("s007", 240));
 
     (1..150).for_each(|i| fs::remove_file(format!("{}/s{i:03}.toml", stage.directory)).unwrap());
-    stage.write("s000", &file("s000", 239));
+    let changed = file("s000", 240).replace("fall = 2", "fall = 3");
+    stage.write("s000", &changed);
     apply(&["--prune"]).ok();
-    assert_eq!((count(), stage.applied("s000")), (1, file("s000", 239)));
+    assert_eq!((count(), stage.applied("s000")), (1, changed));
 }

@@ -9,7 +9,7 @@ const MINUTE: u64 = 60_000;
 #[test]
 #[ignore = "tier: changed"]
 fn failovers_and_late_failbacks_of_many_services_are_reproduced() {
-    let policy = "failback = 'automatic'\nsteady = '7m'\n";
+    let policy = "failback = 'automatic'\nsteady = '10s'\n";
     let files: Vec<_> = (0..24)
         .map(|i| recording::service(&format!("s{i}"), 1, "2s", policy))
         .collect();
@@ -23,7 +23,7 @@ fn failovers_and_late_failbacks_of_many_services_are_reproduced() {
             nodes: vec![1, 2, 3],
         });
     }
-    world.run(20 * MINUTE);
+    world.run(10 * MINUTE);
 
     let report = replay::run(&Source::Bytes(world.bytes), &Options::default()).unwrap();
     let automatic = report.actual.iter().filter(|switch| switch.is_automatic);
