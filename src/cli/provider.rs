@@ -1,5 +1,7 @@
 //! `quoratectl provider`: the configured DNS providers, what their credentials may do, and the least that they need.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -10,6 +12,7 @@ use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::{Screen, ms, printable, table};
 use quorate_client::reports::check_providers;
 use quorate_proto::v1::{self, Grant, ProviderFindings, ProviderStatus, SilentNode};
+use quorate_providers::inspect::subject;
 use quorate_providers::kind::{PolicyOptions, least_privilege, names_with_policy};
 use quorate_rules::{DomainName, Record, RecordType};
 
@@ -241,6 +244,10 @@ async fn check(
         [] => "nothing that was checked would stop a switch".to_owned(),
         names => format!("a switch could fail at {}", names.join(", ")),
     };
+    let verdict = match unchecked_records(&report.providers) {
+        0 => verdict,
+        count => format!("{verdict}; records that not every node has checked: {count}"),
+    };
     screen.answer(&report, |report| {
         let providers: Vec<_> = report.providers.iter().map(describe_findings).collect();
         format!(
@@ -254,6 +261,15 @@ async fn check(
     } else {
         Exit::Refused
     })
+}
+
+fn unchecked_records(providers: &[ProviderFindings]) -> usize {
+    let is_unchecked = |finding: &&v1::Finding| {
+        finding.subject == subject::RECORD && finding.outcome() == v1::RuleOutcome::Unknown
+    };
+    let all = providers.iter().flat_map(|provider| &provider.findings);
+    let records = all.filter(is_unchecked).map(|finding| &finding.record);
+    records.collect::<BTreeSet<_>>().len()
 }
 
 fn describe_findings(provider: &ProviderFindings) -> String {
@@ -295,12 +311,39 @@ fn briefly(all: &[v1::Finding]) -> String {
         passed.len(),
         all.len()
     );
+    let mut others = without_repeated_doubts(others);
     others.truncate(SHOWN_FINDINGS);
     if others.is_empty() {
         summary
     } else {
         findings(&others) + &summary
     }
+}
+
+/// Keeps the first of the unknown findings that differ only in record and node, with the count of the others.
+fn without_repeated_doubts(all: Vec<v1::Finding>) -> Vec<v1::Finding> {
+    let mut kept: Vec<(v1::Finding, usize)> = vec![];
+    let mut places = BTreeMap::new();
+    for finding in all {
+        let is_doubt = finding.outcome() == v1::RuleOutcome::Unknown && !finding.stops;
+        let place = if is_doubt {
+            let kind = (finding.subject.clone(), finding.detail.clone());
+            *places.entry(kind).or_insert(kept.len())
+        } else {
+            kept.len()
+        };
+        match kept.get_mut(place) {
+            Some((_, repeats)) => *repeats += 1,
+            None => kept.push((finding, 0)),
+        }
+    }
+    let counted = |(mut finding, repeats): (v1::Finding, usize)| {
+        if repeats > 0 {
+            finding.detail = format!("{} (and {repeats} more like it)", finding.detail);
+        }
+        finding
+    };
+    kept.into_iter().map(counted).collect()
 }
 
 /// A policy to paste; a `#` marks the lines that are for people.
@@ -361,4 +404,36 @@ fn record(zone: &DomainName, text: &str) -> Result<Record, Failure> {
         rtype,
         ttl: 60,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unchecked_records_are_counted_and_hide_no_other_finding() {
+        let finding = |record: usize, node: u64, detail: &str| v1::Finding {
+            subject: subject::RECORD.to_owned(),
+            outcome: v1::RuleOutcome::Unknown.into(),
+            detail: detail.to_owned(),
+            node: Some(node),
+            record: Some(format!("s{record}")),
+            ..v1::Finding::default()
+        };
+        let of_node = |node| (0..70).map(move |record| finding(record, node, "not asked"));
+        let mut findings: Vec<_> = (1..=3).flat_map(of_node).collect();
+        findings.push(finding(70, 3, "no answer"));
+
+        let shown = briefly(&findings);
+        assert!(
+            shown.contains("not asked (and 209 more like it)"),
+            "{shown}"
+        );
+        assert!(shown.contains("no answer"), "{shown}");
+        let provider = ProviderFindings {
+            findings,
+            ..ProviderFindings::default()
+        };
+        assert_eq!(unchecked_records(&[provider]), 71);
+    }
 }

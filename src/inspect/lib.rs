@@ -25,7 +25,7 @@ use std::{
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use self::allowance::{NO_CALLS_LEFT, Tally};
 pub use self::bursts::Bursts;
@@ -58,8 +58,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(6);
 const PREVIEW_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long before the end of an inspection its probes give up, so that the other findings still arrive.
 const PROBE_MARGIN: Duration = Duration::from_secs(2);
-/// How many records of one provider are inspected, so that an inspection ends.
-const RECORDS_LIMIT: usize = 64;
+/// How many records of one provider are inspected at least. Further ones follow while there is time.
+const LEAST_RECORDS: usize = 64;
+/// How many records the providers share, so that the findings fit in one message.
+const RECORDS_LIMIT: usize = 1_024;
 /// What to do about a record that was not inspected.
 const ONE_AT_A_TIME: &str =
     "check one service at a time: `quoratectl provider check --service NAME`";
@@ -405,10 +407,11 @@ impl InspectContext {
             names.extend(self.providers.names());
         }
         names.retain(|name| request.provider.as_ref().is_none_or(|only| only == *name));
+        let share = RECORDS_LIMIT / names.len().max(1);
         join_all(
             names
                 .into_iter()
-                .map(|name| self.inspect_provider(name, services, request)),
+                .map(|name| self.inspect_provider(name, services, request, share)),
         )
         .await
     }
@@ -418,6 +421,7 @@ impl InspectContext {
         name: &ProviderName,
         services: &InspectedServices,
         request: &InspectionRequest,
+        records_limit: usize,
     ) -> ProviderFindings {
         let mut records: Vec<(Option<&ServiceState>, &Record)> = match &request.record {
             Some(record) => vec![(None, record)],
@@ -451,9 +455,11 @@ impl InspectContext {
             let tally = Tally::begin(&self.providers);
             let allowance = request.allowances.get(name);
             let within = request.time_limit().saturating_sub(RECORD_TIMEOUT);
+            let last_start = Instant::now() + within;
             for (i, (service, record)) in records.iter().enumerate() {
-                let findings = if i >= RECORDS_LIMIT {
-                    let why = format!("not asked: one check covers {RECORDS_LIMIT} records");
+                let has_room = i < records_limit && Instant::now() < last_start;
+                let findings = if i >= LEAST_RECORDS && !has_room {
+                    let why = "not asked: there are too many records for one check";
                     vec![Finding::unknown(subject::RECORD, why, ONE_AT_A_TIME)]
                 } else if tally
                     .wait_for_room(inspector.budget(), allowance, within)

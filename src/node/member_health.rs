@@ -29,8 +29,9 @@ impl Node {
                 .iter()
                 .filter(|link| likely_culprit(link, &links) == member.id);
             let mut warnings: Vec<_> = blamed.filter_map(|link| describe(link, members)).collect();
-            if health == v1::MemberHealth::Silent {
-                // A node that still calls its peers need not be started.
+            let lags = health == v1::MemberHealth::Behind && member.needs_upgrade.is_none();
+            if health == v1::MemberHealth::Silent || (lags && !warnings.is_empty()) {
+                // Behind a broken link, a node need not be started, and does not catch up.
                 let problem = if warnings.is_empty() {
                     problem
                 } else {

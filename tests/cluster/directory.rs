@@ -194,3 +194,26 @@ async fn large_files_stop_at_their_limit_and_are_pruned_together() {
     apply(&["--prune"]).ok();
     assert_eq!((count(), stage.applied("s000")), (1, changed));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
+async fn provider_check_reaches_the_last_of_many_records() {
+    let Some(stage) = Stage::start().await else {
+        return;
+    };
+    for name in (0..70).map(|i| format!("s{i:02}")) {
+        stage.write(&name, &format!("mode = 'observe'\n{}", stage.file(&name)));
+    }
+    stage.apply_directory();
+
+    let report = stage.cluster.ctl(&["provider", "check"]).json;
+    let findings = report["providers"][0]["findings"].as_array().unwrap();
+    let of_last = |finding: &&serde_json::Value| {
+        finding["subject"] == "record" && finding["record"].to_string().contains("s69.")
+    };
+    let outcomes = findings
+        .iter()
+        .filter(of_last)
+        .map(|found| &found["outcome"]);
+    assert_eq!(outcomes.collect::<Vec<_>>(), ["pass"], "{report}");
+}

@@ -9,7 +9,7 @@ const MINUTE: u64 = 60_000;
 #[test]
 #[ignore = "tier: changed"]
 fn failovers_and_late_failbacks_of_many_services_are_reproduced() {
-    let policy = "failback = 'automatic'\nsteady = '10s'\n";
+    let policy = "fall = 3\nfailback = 'automatic'\nsteady = '10s'\n";
     let files: Vec<_> = (0..24)
         .map(|i| recording::service(&format!("s{i}"), 1, "2s", policy))
         .collect();

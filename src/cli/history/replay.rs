@@ -263,7 +263,9 @@ fn describe(report: &Report) -> String {
         ("recorded", &report.recorded.switches),
         ("candidate", &report.candidate.switches),
     ] {
-        all.extend(switches.iter().map(|switch| (column, switch)));
+        // An adoption moves no traffic, and every service has one.
+        let moves = switches.iter().filter(|switch| switch.from.is_some());
+        all.extend(moves.map(|switch| (column, switch)));
     }
     all.sort_by_key(|(_, switch)| (switch.service.clone(), switch.log_ms));
     let header = [
