@@ -25,6 +25,7 @@ mod provider;
 mod provider_test;
 mod region;
 mod rollout;
+mod selection;
 mod server;
 mod service;
 mod status;
