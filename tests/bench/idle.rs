@@ -1,7 +1,7 @@
 //! What a calm node of ten services writes to its disk, and exchanges with its peers, scaled to a day.
 //!
 //! Each node has a network namespace, whose firewall counts the packets, and a loop device with ext4, whose counters include the journal.
-//! To compare two releases, run the part with the `QUORATE_PROGRAMS` of each.
+//! The last release is measured in the same way. Both are unoptimised, which changes no byte.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,18 +13,40 @@ use crate::block_on;
 use crate::common::cluster::{Cluster, EAST, Node, Place, WEST, ZONE, rfc2136};
 use crate::common::dns_server::DnsServer;
 use crate::common::netns::Net;
+use crate::nodes;
 use crate::table::Table;
 use quorate::demo::region::Region;
 
 const WINDOW: Duration = Duration::from_mins(1);
 const DAY: Duration = Duration::from_hours(24);
-const ROWS: [&str; 3] = [
-    "idle: written at the device, GB a day",
-    "idle: flushes of the device, thousands a day",
-    "idle: to and from the peers, GB a day",
+/// What is counted, and its unit.
+const ROWS: [(&str, &str); 3] = [
+    ("idle: written at the device", "GB a day"),
+    ("idle: flushes of the device", "thousands a day"),
+    ("idle: to and from the peers", "GB a day"),
 ];
+const ROLES: [&str; 3] = ["leader", "follower", "follower"];
 
 pub fn measure(table: &mut Table, _rounds: u32) {
+    let [today, last] = nodes::releases().map(|(release, program)| (release, count_day(program)));
+    for (node, role) in ROLES.into_iter().enumerate() {
+        for (row, (what, unit)) in ROWS.into_iter().enumerate() {
+            for (release, day) in [&today, &last] {
+                let program = format!("{release}, {role}");
+                table.add(&format!("{what}, {unit}"), &program, day[node][row]);
+            }
+            let ratio = today.1[node][row] / last.1[node][row];
+            table.add(
+                &format!("{what}, as a share of the last release's"),
+                role,
+                ratio,
+            );
+        }
+    }
+}
+
+/// The figures of [`ROWS`] for each node, the leader first.
+fn count_day(program: &'static str) -> Vec<[f64; 3]> {
     let net = Net::build(3).expect("namespaces");
     let names: Vec<_> = (0..10).map(|i| format!("s{i}")).collect();
     let hosts: Vec<_> = names.iter().map(String::as_str).collect();
@@ -39,6 +61,7 @@ pub fn measure(table: &mut Table, _rounds: u32) {
         ..Place::local(rfc2136(bind.address(), bind.address()))
     };
     let mut cluster = Cluster::prepare((1..=3).map(place).collect());
+    nodes::install(&mut cluster, program);
     let disks: Vec<_> = cluster.nodes.iter().map(Disk::for_data_of).collect();
     cluster.form();
     cluster.leader();
@@ -48,7 +71,7 @@ pub fn measure(table: &mut Table, _rounds: u32) {
             .ctl(&["service", "apply", "--yes", file.to_str().expect("UTF-8")])
             .ok();
     }
-    crate::nodes::wait_until_protected(&cluster, names.len());
+    nodes::wait_until_protected(&cluster, names.len());
     let leader = cluster.leader();
     for node in &cluster.nodes {
         count_packets(node, &net.gateway().to_string());
@@ -65,16 +88,13 @@ pub fn measure(table: &mut Table, _rounds: u32) {
     let (before, began) = (figures(), Instant::now());
     sleep(WINDOW);
     let scale = DAY.div_duration_f64(began.elapsed());
-    for ((node, before), after) in cluster.nodes.iter().zip(before).zip(figures()) {
-        let role = if node.id == leader {
-            "Quorate, leader"
-        } else {
-            "Quorate, follower"
-        };
-        for (i, row) in ROWS.into_iter().enumerate() {
-            table.add(row, role, (after[i] - before[i]) * scale);
-        }
-    }
+    let per_day = |(before, after): ([f64; 3], [f64; 3])| {
+        [0, 1, 2].map(|row| (after[row] - before[row]) * scale)
+    };
+    let mut days: Vec<_> = before.into_iter().zip(figures()).map(per_day).collect();
+    let place = cluster.nodes.iter().position(|node| node.id == leader);
+    days.swap(0, place.expect("the leader"));
+    days
 }
 
 /// A device of its own under a node's data, until it is dropped.

@@ -16,6 +16,7 @@ mod grey;
 mod growth;
 mod haproxy;
 mod idle;
+mod last_release;
 mod leaders;
 mod load;
 mod mass;
@@ -41,9 +42,10 @@ use table::Table;
 type Part = fn(&mut Table, u32);
 
 /// `tests/run.sh` reads this list.
-const PARTS: [(&str, Part); 15] = [
+const PARTS: [(&str, Part); 16] = [
     ("busy", busy::measure),
     ("outages", outages::measure),
+    ("last_release", last_release::measure),
     ("grey", grey::measure),
     ("active", active::measure),
     ("databases", databases::measure),

@@ -1,4 +1,4 @@
-//! 1,000 services leave a dead region ten times, beside HAProxy: how long they take, what people get, and what the nodes need.
+//! 1,000 services leave a dead nginx ten times, beside HAProxy: how long they take, what people get, and what the nodes need.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use crate::answers::MAX_WAIT;
 use crate::common::cluster::until;
 use crate::common::fake_channels::CHAT;
+use crate::endpoints::Endpoints;
 use crate::fleet::chores::Chore::{self, Backup, Export, Preview, Scrape, Status};
 use crate::fleet::{self, Fleet};
 use crate::nodes::QUORATE;
@@ -41,7 +42,7 @@ const OUTAGES: [(&str, &[Chore]); 10] = [
 pub fn measure(table: &mut Table, _rounds: u32) {
     let services = fleet::services(setting("BENCH_SERVICES").unwrap_or(1_000), INTERVAL);
     let outages = setting("BENCH_OUTAGES").unwrap_or(10);
-    let mut fleet = Fleet::start(table, "mass", services).beside_haproxy();
+    let mut fleet = Fleet::start_with(table, "mass", services, Endpoints::nginx()).beside_haproxy();
     fleet.add_calm("before the outages", LONG_WINDOW);
 
     let earlier_posts = fleet.channels.texts(CHAT).len();

@@ -10,6 +10,7 @@ use tonic::transport::Channel;
 
 use crate::common::cluster::{self, Cluster, Place, ZONE, rfc2136};
 use crate::common::dns_server::DnsServer;
+use crate::common::programs;
 use crate::endpoints::{self, Endpoints};
 
 pub const QUORATE: &str = "Quorate";
@@ -112,6 +113,25 @@ pub fn place(server: &DnsServer, latency: Duration) -> Place {
         timing: "",
         latency,
         ..Place::local(rfc2136(server.address(), server.address()))
+    }
+}
+
+/// The unoptimised `quorated` of today and of the last release, each with its name.
+pub fn releases() -> [(&'static str, &'static str); 2] {
+    let last = programs::released("0dd6d86f").join("quorated");
+    [
+        (QUORATE, env!("CARGO_BIN_EXE_quorated")),
+        ("Quorate 0.4.0", last.display().to_string().leak()),
+    ]
+}
+
+/// Gives nodes that have not run yet another program, and its empty store.
+pub fn install(cluster: &mut Cluster, program: &'static str) {
+    for node in &mut cluster.nodes {
+        node.program = program;
+        std::fs::remove_dir_all(node.data()).expect("an empty store");
+        let (is_done, said) = node.quorated("init");
+        assert!(is_done, "{said}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Every command and route that grows with the services, at 10, 100 and 1,000 of them, before and after outages.
 //!
-//! The commands make every gRPC call that reads or changes services. A row's processor time is that of the command and of all
+//! The commands make the gRPC calls. Left out are those that change the members, and those of watchdogs. A row's processor time is that of the command and of all
 //! nodes, less what the calm nodes use in the same time. The end names the worst rows. A new feature adds its command here.
 
 use std::io::{BufRead, BufReader, Read};
@@ -22,9 +22,11 @@ use crate::table::{Table, figure, note};
 /// They run in this order, in the cluster's directory. The files named `out…` are deleted before each round.
 const COMMANDS: &[&str] = &[
     "status",
+    "status --exit-code",
     "explain s0",
     "verdict list",
     "verdict get s0",
+    "verdict watch",
     "service list",
     "service show s0",
     "service check services",
@@ -34,21 +36,41 @@ const COMMANDS: &[&str] = &[
     "switch show s0",
     "switch drill s0",
     "switch start s1 --to east --reason benchmark --wait",
-    "switch home s1 --reason benchmark",
+    "switch home s1 --reason benchmark --yes",
+    "switch drill s0 s1 s2 s3 s4 s5 s6 s7 s8 s9",
+    "switch start --region west --to east --reason benchmark --wait",
+    "switch home --reason benchmark --yes",
+    "switch abort s0",
+    "switch approve s0",
+    "rollout plan s0 --to east",
+    "rollout pause s0",
+    "lease run s0 west -- /bin/true",
+    "watchdog list s0",
+    "dynamodb lag",
     "freeze --reason benchmark",
     "unfreeze",
     "freeze s0 --reason benchmark",
     "unfreeze s0",
+    "freeze --region west --reason benchmark",
+    "unfreeze --region west",
+    "freeze --region west --reason benchmark --for 5m -- /bin/true",
     "region list",
     "region drain west --reason benchmark --dry-run",
+    "region drain east --reason benchmark",
+    "region undrain east",
     "server list",
     "server drain 192.0.2.10 --reason benchmark --dry-run",
+    "server undrain 192.0.2.10",
     "provider list",
     "provider check",
     "member list",
     "cluster version",
     "notify test",
+    "pki revoke --person nobody",
+    "pki revocations",
+    "pki reinstate --person nobody",
     "history incidents",
+    "history incidents 1",
     "history audit",
     "history evidence --out out.json",
     "history verify out.json",
@@ -64,9 +86,11 @@ const ROUTES: &[&str] = &[
     "/readyz",
     "/v1/verdicts",
     "/v1/services/s0/regions/west",
+    "/v1/services/s0/regions/west/active",
+    "/v1/services/s0/regions/west/lease",
 ];
-/// The exit codes of a command that did its work: done, and a refusal by the rules.
-const ANSWERS: [i32; 2] = [0, 3];
+/// The exit codes of a command that did its work: done, a refusal by the rules, and nothing to show, as before the first incident.
+const ANSWERS: [i32; 3] = [0, 3, 4];
 
 pub fn measure(table: &mut Table, _rounds: u32) {
     let sizes = setting("BENCH_SERVICES").map_or(vec![10, 100, 1_000], |size| vec![size]);
@@ -167,15 +191,22 @@ fn run(fleet: &Fleet<'_>, command: &str) -> usize {
         .iter()
         .map(|node| node.grpc.to_string())
         .collect();
-    let output = Command::new(programs::quoratectl())
+    let mut program = Command::new(programs::quoratectl());
+    program
         .args(cluster.admin.connection(&nodes.join(",")))
         .args(command.split(' '))
         .current_dir(cluster.dir())
         .env_clear()
         .env("XDG_CONFIG_HOME", "/nonexistent")
-        .stdin(Stdio::null())
-        .output()
-        .expect("quoratectl");
+        .stdin(Stdio::null());
+    if command == "verdict watch" {
+        return first_verdicts(&mut program, fleet.service_count());
+    }
+    let output = program.output().expect("quoratectl");
+    // A refusal can be the whole work, but a reader of the table must know.
+    if !output.status.success() {
+        note(&format!("{command}: {}", output.status));
+    }
     let has_answered = output
         .status
         .code()
@@ -187,6 +218,18 @@ fn run(fleet: &Fleet<'_>, command: &str) -> usize {
         String::from_utf8_lossy(&output.stderr)
     );
     output.stdout.len()
+}
+
+/// A watch counts up to the last of the present verdicts.
+fn first_verdicts(watch: &mut Command, services: usize) -> usize {
+    let mut child = watch.stdout(Stdio::piped()).spawn().expect("quoratectl");
+    let lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
+    let bytes = lines
+        .take(services)
+        .map(|line| line.expect("a line").len())
+        .sum();
+    child.kill().and_then(|()| child.wait()).expect("its end");
+    bytes
 }
 
 /// A stream of events counts up to its first.

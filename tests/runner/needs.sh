@@ -66,6 +66,7 @@ slow_needs=(
 bench_needs=(
     'command -v named              |bind9'
     'command -v dig                |bind9-dnsutils'
+    'command -v nginx              |nginx'
     'command -v gdnsd              |gdnsd'
     'command -v haproxy            |haproxy'
     'command -v prometheus-blackbox-exporter |prometheus-blackbox-exporter'

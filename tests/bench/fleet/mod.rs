@@ -58,6 +58,15 @@ pub fn services(count: u32, interval: u32) -> Vec<Service> {
 
 impl<'a> Fleet<'a> {
     pub fn start(table: &'a mut Table, part: &str, services: Vec<Service>) -> Self {
+        Self::start_with(table, part, services, Endpoints::spawn())
+    }
+
+    pub fn start_with(
+        table: &'a mut Table,
+        part: &str,
+        services: Vec<Service>,
+        endpoints: Endpoints,
+    ) -> Self {
         let bind = nodes::bind(&services);
         let channels = block_on(FakeChannels::start());
         let mut place = nodes::place(&bind, Duration::ZERO);
@@ -74,7 +83,7 @@ impl<'a> Fleet<'a> {
                 .map(Node::data)
                 .map(Watcher::start)
                 .collect(),
-            endpoints: Endpoints::spawn(),
+            endpoints,
             haproxy: None,
             cluster,
             channels,
@@ -106,6 +115,10 @@ impl<'a> Fleet<'a> {
     pub fn add(&mut self, what: &str, program: &str, figure: f64) {
         self.table
             .add(&format!("{}: {what}", self.title), program, figure);
+    }
+
+    pub fn service_count(&self) -> usize {
+        self.services.len()
     }
 
     pub fn leader(&self) -> &Node {
