@@ -103,7 +103,11 @@ struct Global {
 enum Command {
     /// What is wrong, why, and what to type next: nodes and services on one screen
     #[command(after_help = "Examples:\n  quoratectl status\n  quoratectl status -o json")]
-    Status,
+    Status {
+        /// Exit with 10 when the users of any service suffer, else with 11 when any is undecided or the nodes have no quorum
+        #[arg(long)]
+        exit_code: bool,
+    },
     /// For scripts: which regions are up, and which one is active
     #[command(subcommand)]
     Verdict(verdict::Command),
@@ -245,7 +249,9 @@ impl Cli {
         } = self;
         // A command opens its session itself, because some of them work without a cluster.
         match command {
-            Command::Status => Box::pin(status::run(&connection.session()?, screen)).await,
+            Command::Status { exit_code } => {
+                Box::pin(status::run(exit_code, &connection.session()?, screen)).await
+            }
             Command::Verdict(command) => {
                 verdict::run(command, &connection.session()?, screen).await
             }

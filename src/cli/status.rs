@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::findings;
+use super::verdict::exit_code_of;
 use quorate_client::connect::{Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, count_services, ms, printable};
@@ -22,7 +23,11 @@ const LAST_ROWS: usize = 4;
 /// How many services of a group are named.
 const NAMED_SERVICES: usize = 4;
 
-pub async fn run(session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    has_exit_code: bool,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let request = v1::GetStatusRequest {
         consistency: session.consistency(),
     };
@@ -40,7 +45,26 @@ pub async fn run(session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Fai
             }
         }
     }
-    screen.answer(&status, describe)
+    screen.answer(&status, describe)?;
+    match (has_exit_code, status.has_quorum) {
+        (false, _) => Ok(Exit::Done),
+        (true, false) => Ok(Exit::Undecided),
+        (true, true) => worst_exit_code(session).await,
+    }
+}
+
+/// The worst of the codes that `verdict get --exit-code` has for each service.
+async fn worst_exit_code(session: &Session) -> Result<Exit, Failure> {
+    let request = v1::ListVerdictsRequest {
+        consistency: session.consistency(),
+    };
+    let answer = session
+        .call(Kind::Read, request, Verdicts::list_verdicts)
+        .await?;
+    let verdicts = answer.verdicts.iter();
+    let codes = verdicts.map(|verdict| exit_code_of(verdict, answer.read));
+    let worst = codes.max_by_key(|code| (*code == Exit::Down, *code == Exit::Undecided));
+    Ok(worst.unwrap_or(Exit::Done))
 }
 
 fn describe(status: &GetStatusResponse) -> String {

@@ -5,8 +5,10 @@
 use std::time::Duration;
 
 use clap::Args;
+use tokio::time::Instant;
 
-use super::{Started, Subject, steps, verdict, wait};
+use super::wait::{self, Detail};
+use super::{Start, Started, Subject, steps, verdict};
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Output, Screen, printable};
@@ -128,7 +130,15 @@ impl Seen {
         if let Some(limit) = wait {
             // Only what happens from now on is news.
             started.steps = steps;
-            wait::until_done(&mut started, limit, session, screen).await?;
+            wait::until_done(
+                &mut started,
+                Instant::now(),
+                limit,
+                Detail::All,
+                session,
+                screen,
+            )
+            .await?;
         }
         screen.answer(&started, |started| {
             started.describe(&format!("{what}, switch to"))
@@ -212,19 +222,22 @@ pub(super) async fn skip(
         .await
 }
 
-/// If a switch to `to` has steps, shows them and asks. Returns the epoch for which the person has agreed.
+/// If the switch has steps, shows them to a person and asks. Returns the epoch for which the person has agreed.
 pub(super) async fn confirm_start(
+    start: &Start,
     service: &str,
-    to: &str,
-    outage: bool,
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<Option<u64>, Failure> {
+    if !should_ask(start.yes, screen) {
+        return Ok(None);
+    }
+    let to = &start.to;
     let request = v1::ExplainRequest {
         service: service.to_owned(),
-        to: to.to_owned(),
+        to: to.clone(),
         consistency: v1::Consistency::Linearizable.into(),
-        outage,
+        outage: start.outage,
     };
     let Some(plan) = session
         .call(Kind::Read, request, Verdicts::explain)
@@ -242,7 +255,7 @@ pub(super) async fn confirm_start(
 }
 
 /// A script that switches in an emergency must not begin to fail when its service gets steps.
-pub(super) fn should_ask(yes: bool, screen: &Screen<'_>) -> bool {
+fn should_ask(yes: bool, screen: &Screen<'_>) -> bool {
     !yes && screen.format == Output::Table && terminal::is_person()
 }
 

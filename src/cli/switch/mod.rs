@@ -1,8 +1,10 @@
 //! `quoratectl switch`: lists switches and their evidence, rehearses, starts, steers and aborts them.
 
 pub mod drill;
+mod drill_summary;
 mod home;
 mod intervene;
+mod several;
 pub mod show;
 pub(super) mod steps;
 mod wait;
@@ -11,8 +13,11 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use tokio::time::Instant;
 
+use self::wait::Detail;
 use super::freeze;
+use super::selection::Selection;
 use super::verdict::age;
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
@@ -47,10 +52,13 @@ pub enum Command {
         /// The epoch of the switch [default: the newest]
         epoch: Option<u64>,
     },
-    /// Switches a service to a region now, and fences any earlier write
+    /// Switches services to a region now, and fences any earlier write
     #[command(after_help = "Examples:\n  \
         quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait\n  \
-        quoratectl switch start app --to us-east-1 --override gate:dynamodb-lag")]
+        quoratectl switch start app --to us-east-1 --override gate:dynamodb-lag\n  \
+        quoratectl switch start --region eu-west-3 --to us-east-1 --wait\n\n\
+        With --region, the services switch that have traffic there. If one of several is refused, the others switch, \
+        and the exit code is 14.")]
     Start(Start),
     /// Brings all services back to the first regions of their files, side by side
     Home(home::Arguments),
@@ -80,9 +88,10 @@ pub enum Command {
 
 /// What to switch, and how.
 #[derive(Debug, Args)]
+#[command(mut_group("selection", |group| group.required(true)))]
 pub struct Start {
-    /// The service
-    service: String,
+    #[command(flatten)]
+    selection: Selection,
     /// The region to make active
     #[arg(long, value_name = "REGION")]
     to: String,
@@ -249,50 +258,45 @@ async fn verdict(session: &Session, service: &str) -> Result<v1::ServiceVerdict,
 }
 
 async fn start(start: Start, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Start {
-        service,
-        to,
-        overrides,
-        outage,
-        yes,
-        common:
-            Common {
-                mut expected_epoch,
-                reason,
-                wait,
-            },
-    } = start;
-    if intervene::should_ask(yes, screen) {
-        let seen = intervene::confirm_start(&service, &to, outage, session, screen).await?;
-        expected_epoch = expected_epoch.or(seen);
-    }
-    let request = v1::StartSwitchRequest {
-        service: service.clone(),
-        to: to.clone(),
-        overrides,
-        expected_epoch,
-        reason,
-        outage,
+    let Some(service) = start.selection.single() else {
+        return several::start(start, session, screen).await;
     };
-    let v1::StartSwitchResponse {
-        epoch,
-        frozen,
-        failback,
-        consequences,
-    } = session
-        .call(Kind::Write, request, Admin::start_switch)
-        .await?;
+    let seen = intervene::confirm_start(&start, service, session, screen).await?;
+    let expected_epoch = start.common.expected_epoch.or(seen);
+    let (started, consequences) = start.authorise(service, expected_epoch, session).await?;
     screen.report_only(consequences, |shown| {
         shown
             .moves
-            .retain(|coming| failback.is_none() || coming.cause != "failback")
+            .retain(|coming| started.failback.is_none() || coming.cause != "failback")
     });
-    let started = Started {
-        frozen,
-        failback,
-        ..Started::new(service, epoch, to)
-    };
-    follow(started, "switch to", wait, session, screen).await
+    follow(started, "switch to", start.common.wait, session, screen).await
+}
+
+impl Start {
+    async fn authorise(
+        &self,
+        service: &str,
+        expected_epoch: Option<u64>,
+        session: &Session,
+    ) -> Result<(Started, Option<v1::Consequences>), Failure> {
+        let request = v1::StartSwitchRequest {
+            service: service.to_owned(),
+            to: self.to.clone(),
+            overrides: self.overrides.clone(),
+            expected_epoch,
+            reason: self.common.reason.clone(),
+            outage: self.outage,
+        };
+        let answer = session
+            .call(Kind::Write, request, Admin::start_switch)
+            .await?;
+        let started = Started {
+            frozen: answer.frozen,
+            failback: answer.failback,
+            ..Started::new(service.to_owned(), answer.epoch, self.to.clone())
+        };
+        Ok((started, answer.consequences))
+    }
 }
 
 async fn abort(
@@ -345,7 +349,15 @@ async fn follow(
         screen.progress(&format!(
             "{service}: {what} {to} authorised under epoch {epoch}"
         ))?;
-        wait::until_done(&mut started, limit, session, screen).await?;
+        wait::until_done(
+            &mut started,
+            Instant::now(),
+            limit,
+            Detail::All,
+            session,
+            screen,
+        )
+        .await?;
     }
     screen.answer(&started, |started| started.describe(what))
 }

@@ -13,7 +13,16 @@ use quorate_rules::human_duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
+/// How much progress a person gets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    All,
+    /// Steps and obstacles, but not each change of the status.
+    Trouble,
+}
+
 struct Waiter<'w, 's> {
+    detail: Detail,
     started: &'w mut Started,
     session: &'w Session,
     screen: &'w mut Screen<'s>,
@@ -27,15 +36,18 @@ struct Waiter<'w, 's> {
 
 pub(super) async fn until_done(
     started: &mut Started,
+    since: Instant,
     limit: Duration,
+    detail: Detail,
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<(), Failure> {
     let mut waiter = Waiter {
+        detail,
         started,
         session,
         screen,
-        since: Instant::now(),
+        since,
         time_of_steps: Duration::ZERO,
         has_counted_step: false,
         stalled: None,
@@ -82,8 +94,8 @@ impl Waiter<'_, '_> {
                 self.screen.warn(warning.clone());
             }
             self.note_steps(&switch.steps)?;
-            if switch.status() != self.started.status {
-                self.started.status = switch.status();
+            let earlier = std::mem::replace(&mut self.started.status, switch.status());
+            if earlier != switch.status() && self.detail == Detail::All {
                 self.say(&format!(
                     "{} after {}",
                     switch.status(),
