@@ -31,7 +31,7 @@ pub enum Command {
         after_help = "Examples:\n  quoratectl provider check main --service app\n  \
         quoratectl provider check main --zone example.com --record app:A\n\n\
         The finding `checks` says how many calls a day the regular checks of the nodes make.\n\
-        Exit code 0: nothing would stop a switch. 3: something would."
+        Exit code 0: nothing that was checked would stop a switch. 3: something would. The last line counts unchecked records."
     )]
     Check(Check),
     /// Proves a real account on a scratch name, and prints the grade that it observes

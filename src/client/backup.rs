@@ -7,7 +7,7 @@ use crate::connect::{Histories, Session};
 use crate::failure::{Exit, Failure};
 use crate::files;
 use quorate_proto::v1;
-use quorate_raft::Backup;
+use quorate_raft::{Backup, BackupError};
 use quorate_telling::ClusterState;
 
 /// The longest backup that is read, in bytes.
@@ -43,11 +43,16 @@ pub async fn save(file: &Path, session: &Session) -> Result<(usize, Backup), Fai
 
 /// Reads a file, and checks all of it. Also returns its length.
 pub fn load(file: &Path) -> Result<(usize, Backup), Failure> {
+    let place = file.display().to_string();
     let bytes = files::read_if(file, LIMIT, Backup::begins)?;
-    Ok((bytes.len(), decode(&bytes, &file.display().to_string())?))
+    let bytes = bytes.ok_or_else(|| invalid(&place, &BackupError::OtherFile))?;
+    Ok((bytes.len(), decode(&bytes, &place)?))
 }
 
 pub fn decode(bytes: &[u8], place: &str) -> Result<Backup, Failure> {
-    Backup::decode(bytes, ClusterState::TYPE)
-        .map_err(|error| Failure::new(Exit::Invalid, format!("{place}: {error}")))
+    Backup::decode(bytes, ClusterState::TYPE).map_err(|error| invalid(place, &error))
+}
+
+fn invalid(place: &str, error: &BackupError) -> Failure {
+    Failure::new(Exit::Invalid, format!("{place}: {error}"))
 }

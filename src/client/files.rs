@@ -1,10 +1,13 @@
 //! Files that commands read and write.
 
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, Read as _, Seek as _, Write as _};
-use std::os::unix::fs::FileTypeExt;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use nix::fcntl::{AT_FDCWD, AtFlags};
+use nix::unistd::linkat;
 use tempfile::NamedTempFile;
 
 use super::failure::{Failure, usage};
@@ -13,7 +16,7 @@ use quorate_base::text_file;
 /// The largest text that is read, in bytes.
 const TEXT_LIMIT: u64 = 1 << 20;
 /// The kind of a file shows within so many bytes.
-pub const START_LENGTH: u64 = 64 << 10;
+const START_LENGTH: u64 = 64 << 10;
 
 /// Reads a text; `-` is stdin.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
@@ -27,11 +30,15 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
 
 /// Reads a file that has at most `limit` bytes.
 pub fn read(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
-    read_if(path, limit, |_| true)
+    Ok(read_if(path, limit, |_| true)?.unwrap_or_default())
 }
 
-/// As [`read`], but returns only the start of the file if that does not fit. The caller then refuses it like any other wrong file.
-pub fn read_if(path: &Path, limit: u64, fits: impl Fn(&[u8]) -> bool) -> Result<Vec<u8>, Failure> {
+/// As [`read`]. `None` if a long file is of another kind, which its start shows. A short one is left to the caller's finer diagnosis.
+pub fn read_if(
+    path: &Path,
+    limit: u64,
+    fits: impl Fn(&[u8]) -> bool,
+) -> Result<Option<Vec<u8>>, Failure> {
     // The limit may be more than a small machine's memory, and a device has no length to refuse it by.
     let kind = path.metadata().map(|file| file.file_type());
     if kind.is_ok_and(|kind| kind.is_char_device() || kind.is_block_device()) {
@@ -43,11 +50,11 @@ pub fn read_if(path: &Path, limit: u64, fits: impl Fn(&[u8]) -> bool) -> Result<
         (&file)
             .take(START_LENGTH.min(limit))
             .read_to_end(&mut start)?;
-        if fits(&start) {
-            text_file::read_stream(start.as_slice().chain(&file), limit)
-        } else {
-            Ok(start)
+        let is_long = start.len() as u64 == START_LENGTH;
+        if is_long && !fits(&start) {
+            return Ok(None);
         }
+        text_file::read_stream(start.as_slice().chain(&file), limit).map(Some)
     };
     File::open(path)
         .and_then(read)
@@ -68,7 +75,13 @@ pub fn create(path: &Path) -> Result<File, Failure> {
     if path.exists() {
         return Err(usage(format!("{} already exists", path.display())));
     }
-    tempfile::tempfile_in(directory_of(path)).map_err(|error| cannot("write", path, error))
+    let private = |file: File| {
+        file.set_permissions(Permissions::from_mode(0o600))
+            .map(|()| file)
+    };
+    tempfile::tempfile_in(directory_of(path))
+        .and_then(private)
+        .map_err(|error| cannot("write", path, error))
 }
 
 fn begin(path: &Path) -> Result<NamedTempFile, Failure> {
@@ -84,6 +97,13 @@ fn directory_of(path: &Path) -> &Path {
 
 /// Gives a complete file its name.
 pub fn finish(mut file: File, path: &Path) -> Result<(), Failure> {
+    file.sync_all()
+        .map_err(|error| cannot("write", path, error))?;
+    if link(&file, path).is_ok() {
+        return Ok(());
+    }
+
+    // Only Linux can name a nameless file, and not on every file system.
     let mut named = begin(path)?;
     file.rewind()
         .and_then(|()| io::copy(&mut file, named.as_file_mut()))
@@ -93,6 +113,17 @@ pub fn finish(mut file: File, path: &Path) -> Result<(), Failure> {
         .persist_noclobber(path)
         .map(drop)
         .map_err(|error| cannot("write", path, error.error))
+}
+
+fn link(file: &File, path: &Path) -> nix::Result<()> {
+    let source = format!("/proc/self/fd/{}", file.as_raw_fd());
+    linkat(
+        AT_FDCWD,
+        Path::new(&source),
+        AT_FDCWD,
+        path,
+        AtFlags::AT_SYMLINK_FOLLOW,
+    )
 }
 
 /// A file that cannot be read or written.
@@ -127,6 +158,7 @@ mod tests {
         file.write_all(b"whole").unwrap();
         assert_eq!(names(), 0);
         finish(file, &path).unwrap();
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(
             (names(), std::fs::read(&path).unwrap()),
             (1, b"whole".to_vec())

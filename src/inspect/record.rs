@@ -5,8 +5,8 @@ use quorate_leader::plan::{DesiredRecord, WriteDecision, decide_write, may_repla
 use quorate_providers::inspect::Inspector;
 use quorate_providers::{FenceReading, Finding, Grade, Reading};
 use quorate_rules::{
-    Cause, ClusterId, DriftPolicy, FencingToken, HighTtl, Record, RecordValue, RegionName, RrSet,
-    clip,
+    Cause, ClusterId, DriftPolicy, FencingToken, HighTtl, Record, RecordDelivery, RecordValue,
+    RegionName, RrSet, clip,
 };
 
 /// What to do about a fence that is not this cluster's.
@@ -97,6 +97,14 @@ impl RecordInspection<'_> {
         self.service?.delivery().record(self.record)?.high_ttl()
     }
 
+    /// Whether the record is new to its service, and the provider has never held a decision.
+    fn awaits_first_write(&self) -> bool {
+        let delivery = self
+            .service
+            .and_then(|own| own.delivery().record(self.record));
+        delivery.is_some_and(RecordDelivery::was_never_held)
+    }
+
     fn record(&self, reading: &Reading) -> Finding {
         match (&reading.rrset, self.desired()) {
             (Some(found), Some(desired)) if *found == desired => Finding::pass(
@@ -129,6 +137,12 @@ impl RecordInspection<'_> {
                 };
                 let detail = format!("answers {found}, the cluster's state says {desired}");
                 Finding::fail(subject::RECORD, detail, hint)
+            }
+            (None, Some(_)) if self.record.rtype.is_in_dns() && self.awaits_first_write() => {
+                Finding::pass(
+                    subject::RECORD,
+                    "does not exist yet: it is new, and the leader is about to create it",
+                )
             }
             // A reading does not tell a missing load balancer from an idle one. The provider's own findings do.
             (None, Some(_)) if !self.record.rtype.is_in_dns() => Finding::fail(
@@ -272,7 +286,10 @@ impl RecordInspection<'_> {
                 }
                 _ => Finding::pass(subject::FENCE, format!("ours, epoch {}", fence.epoch)),
             },
-            FenceReading::Absent if adopted.is_some_and(|service| service.open().is_none()) => {
+            FenceReading::Absent
+                if adopted.is_some_and(|service| service.open().is_none())
+                    && !self.awaits_first_write() =>
+            {
                 Finding::fail(
                     subject::FENCE,
                     format!("{place} is gone"),

@@ -24,23 +24,24 @@ impl Node {
     pub(super) fn health_of(&self, members: &[MemberStatus], newest: u64) -> Vec<Health> {
         let links = distinct(self.raft.broken_links());
         let of_member = |member: &MemberStatus| {
-            let (health, problem) = health(member, newest);
+            let had_scarce_disk = self.had_scarce_disk(member.id);
+            let (health, mut problem) = health(member, newest, had_scarce_disk);
             let blamed = links
                 .iter()
                 .filter(|link| likely_culprit(link, &links) == member.id);
             let mut warnings: Vec<_> = blamed.filter_map(|link| describe(link, members)).collect();
+
+            // Behind a broken link, a node need not be started, and does not catch up.
+            let is_silent = health == v1::MemberHealth::Silent;
             let lags = health == v1::MemberHealth::Behind && member.needs_upgrade.is_none();
-            if health == v1::MemberHealth::Silent || (lags && !warnings.is_empty()) {
-                // Behind a broken link, a node need not be started, and does not catch up.
-                let problem = if warnings.is_empty() {
-                    problem
-                } else {
-                    warnings.join("; ")
-                };
+            if (is_silent || lags) && !warnings.is_empty() {
+                problem = std::mem::take(&mut warnings).join("; ");
+            }
+            if is_silent {
                 return Health {
                     health,
                     problem,
-                    warnings: vec![],
+                    warnings,
                 };
             }
 
@@ -61,6 +62,15 @@ impl Node {
             }
         };
         members.iter().map(of_member).collect()
+    }
+
+    /// Whether the node's last report, however old, said that its disk is nearly full.
+    fn had_scarce_disk(&self, node: NodeId) -> bool {
+        self.raft.with_state(|state| {
+            let last = state.observations().get(&node);
+            let check = last.and_then(|last| last.self_check.as_ref());
+            check.is_some_and(|check| check.is_disk_scarce)
+        })
     }
 }
 
@@ -103,16 +113,19 @@ fn name(member: &MemberStatus) -> String {
 }
 
 /// The health of a member, and what a person must know if it is not ok. `newest` is the last entry that half of the voters have applied.
-fn health(member: &MemberStatus, newest: u64) -> (v1::MemberHealth, String) {
+fn health(member: &MemberStatus, newest: u64, had_scarce_disk: bool) -> (v1::MemberHealth, String) {
     let (id, site, silent) = (member.id, &member.member.site, member.silent);
     let missing = newest.saturating_sub(member.applied.unwrap_or_default());
     if let Some(why) = &member.refused {
         (v1::MemberHealth::Refused, why.clone())
     } else if silent > SILENT {
         let silent = human_duration(silent);
-        let why = format!(
-            "node {id} ({site}) has not answered for {silent}: start it, or repair the network between the nodes"
-        );
+        let advice = if had_scarce_disk {
+            "its disk was nearly full, so free some space there, and start it"
+        } else {
+            "start it, or repair the network between the nodes"
+        };
+        let why = format!("node {id} ({site}) has not answered for {silent}: {advice}");
         (v1::MemberHealth::Silent, why)
     } else if let Some(stall) = member.stall {
         let stall = human_duration(stall);

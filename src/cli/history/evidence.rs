@@ -205,11 +205,9 @@ pub fn verify(verify: &Verify, screen: &mut Screen<'_>) -> Result<Exit, Failure>
 
 fn summary_of(file: &Path) -> Result<Summary, Failure> {
     let verified = files::read_if(file, FILE_LIMIT, evidence::begins).and_then(|bytes| {
-        let is_cut = bytes.len() as u64 >= files::START_LENGTH && !evidence::begins(&bytes);
-        let verified = if is_cut {
-            Err(vec![Fault::of_other_file()])
-        } else {
-            evidence::verify(&bytes)
+        let verified = match bytes {
+            Some(bytes) => evidence::verify(&bytes),
+            None => Err(vec![Fault::of_other_file()]),
         };
         verified.map_err(|faults| wrong(&file.display().to_string(), &faults))
     });

@@ -127,6 +127,11 @@ pub struct RecordDelivery {
 }
 
 impl RecordDelivery {
+    /// Whether the provider has not yet been seen to hold any decision.
+    pub fn was_never_held(&self) -> bool {
+        self.held.is_none()
+    }
+
     /// A record that Quorate has not written yet.
     pub(crate) fn new(record: &Record) -> Self {
         Self {

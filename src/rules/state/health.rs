@@ -146,7 +146,7 @@ impl State {
             let mut verdicts = service.verdicts().values();
             let is_moving = service.open().is_some() || service.pending().is_some();
             !is_moving
-                && service.rollout().is_none()
+                && service.running_rollout().is_none()
                 && verdicts.all(|current| current.verdict == Verdict::Up)
         })
     }

@@ -81,7 +81,7 @@ impl Gap {
         };
         match self {
             Self::NoMajority => {
-                "too few nodes reach each other and can store"
+                "no majority is left, because another node is away, is cut off, or has a disk that hangs"
                     .to_owned()
             }
             Self::TooFewSites {

@@ -1,6 +1,6 @@
 //! Why the records differ from the decision.
 
-use quorate_rules::{LeftToPerson, Obstacle, Stalled, clip, human_duration};
+use quorate_rules::{LeftToPerson, Obstacle, Stalled, abbreviate, human_duration};
 
 use crate::wording::Describe;
 
@@ -10,7 +10,7 @@ const STALLED_LIMIT: usize = 1_000;
 impl Describe for Stalled {
     fn describe(&self) -> String {
         let obstacles: Vec<_> = self.obstacles().iter().map(Describe::describe).collect();
-        clip(&obstacles.join("; "), STALLED_LIMIT)
+        abbreviate(&obstacles.join("; "), STALLED_LIMIT)
     }
 }
 
