@@ -256,6 +256,39 @@ fn mistakes_in_the_configuration_are_explained_without_the_url() {
         topic.contains("the topics are region-down, switch"),
         "{topic}"
     );
+    for (services, cause) in [
+        ("[]", "name a service"),
+        ("['Shop']", "no service can have this name"),
+        ("'shop'", "put it in brackets"),
+    ] {
+        let file =
+            format!("[notify.chat]\ntype = 'exec'\nprogram = '/bin/true'\nservices = {services}\n");
+        assert!(problems(&file).contains(cause), "{}", problems(&file));
+    }
+}
+
+#[test]
+fn a_channel_of_some_services_gets_each_of_their_notices_once() {
+    let file = "[notify.own]\ntype = 'slack'\nurl_env = 'URL'\nservices = ['shop*']\n";
+    let channel = &channels(file, "http://127.0.0.1:1/")[0];
+    let gets = |notice: &Notice| channel.message("prod-0", notice).is_some();
+    let common = summary(Occasion::News, &["stuck"], &[]);
+    let notice = |topic, audience, summarised_for: &[&str]| Notice {
+        topic,
+        audience,
+        summarised_for: summarised_for.iter().map(ToString::to_string).collect(),
+        ..common.clone()
+    };
+    let stuck = |name: &str| Topic::Stuck(name.parse().unwrap());
+    assert!(gets(&notice(stuck("shop"), Audience::All, &[])));
+    assert!(!gets(&notice(stuck("blog"), Audience::All, &[])));
+    assert!(gets(&notice(Topic::Node(2), Audience::All, &[])));
+
+    // Its own summary stands for a grouped notice, if the leader has begun one.
+    assert!(!gets(&common));
+    assert!(!gets(&notice(stuck("shop"), Audience::Programs, &["own"])));
+    assert!(gets(&notice(stuck("shop"), Audience::Programs, &["other"])));
+    assert!(!gets(&notice(stuck("blog"), Audience::Programs, &[])));
 }
 
 fn summary(occasion: Occasion, topics: &[&str], earlier: &[&str]) -> Notice {
@@ -272,10 +305,12 @@ fn summary(occasion: Occasion, topics: &[&str], earlier: &[&str]) -> Notice {
             topics: words(topics),
             earlier_topics: words(earlier),
             is_routine: occasion == Occasion::Progress,
+            channel: None,
         })),
         route: None,
         key: None,
         repeats: None,
+        summarised_for: vec![],
     }
 }
 

@@ -4,7 +4,7 @@ use quorate_base::secret::Environment;
 use quorate_base::settings::absolute;
 use quorate_base::settings::secret::{is_written, secret};
 use quorate_base::settings::{Table, Value};
-use quorate_notify::{Channel, ChannelConfig, SecretUrl, Target};
+use quorate_notify::{Channel, ChannelConfig, SecretUrl, ServicePattern, Target};
 use quorate_telling::NoticeTopic;
 
 const TYPES: &str = "the types are slack, pagerduty, ntfy, email, webhook, exec and heartbeat";
@@ -28,6 +28,7 @@ pub(super) fn all(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Ch
 /// |---|---|---|---|
 /// | `type` | `"slack"`, `"pagerduty"`, `"ntfy"`, `"email"`, `"webhook"`, `"exec"` or `"heartbeat"` | required | see each type's keys below |
 /// | `topics` | list of [topics](findings.md) | all | the only topics that the channel gets |
+/// | `services` | list of [patterns](notices.md#alerts-by-service) | all | the only services whose notices the channel gets |
 ///
 /// # Node file: `notify.NAME` of type `slack`
 ///
@@ -135,10 +136,23 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ChannelCon
         };
         items.iter().filter_map(topic).collect()
     });
+    let services = table.get("services").map(|value| service_patterns(&value));
     Some(ChannelConfig {
         target: target?,
         topics,
+        services: services.unwrap_or_default(),
     })
+}
+
+fn service_patterns(value: &Value<'_, '_>) -> Vec<ServicePattern> {
+    let items = value.items("a list of services");
+    if items.is_empty() {
+        value.refuse(
+            "name a service",
+            Some("without this key, the channel gets all"),
+        );
+    }
+    items.iter().filter_map(Value::parse).collect()
 }
 
 /// The URL of a chat, a topic or a dead man's switch. Everybody who knows it can write there, so it is a secret.

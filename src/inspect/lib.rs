@@ -185,6 +185,9 @@ pub struct ChannelResult {
     pub kind: String,
     /// Why the test message failed; `None` if it was delivered.
     pub failure: Option<String>,
+    /// The patterns of its services. Empty: all.
+    #[serde(default)]
+    pub services: Vec<String>,
 }
 
 /// What one node found about a provider.
@@ -388,6 +391,7 @@ impl InspectContext {
                 name: channel.name.clone(),
                 kind: channel.kind().to_owned(),
                 failure,
+                services: channel.service_patterns(),
             }
         }))
         .await

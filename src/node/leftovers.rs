@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::Node;
 use super::channels::ChannelId;
-use quorate_notify::Message;
+use quorate_notify::{Channel, Message};
 use quorate_rules::{Action, NodeId, NoticeChange, Topic};
 use quorate_telling::{ClusterState, FindingKind};
 
@@ -26,7 +26,7 @@ pub(super) struct Sweep {
 }
 
 impl Sweep {
-    fn collect(&mut self, state: &ClusterState, channel: &str) {
+    fn collect(&mut self, state: &ClusterState, pager: &Channel) {
         let no_leader = || FindingKind::NO_LEADER.word().to_owned();
         // A node that was cut off and then replaced cannot take back that it has no leader.
         if self
@@ -40,7 +40,7 @@ impl Sweep {
         self.ailing = state.voters().keys().copied().filter(is_ailing).collect();
 
         if !self.has_keys_of_restore
-            && let Some(keys) = state.leftover_keys(channel)
+            && let Some(keys) = state.leftover_keys(&pager.name, pager.has_own_summaries())
         {
             self.keys.push_back(no_leader());
             self.keys.extend(keys);
@@ -56,7 +56,7 @@ impl Node {
             return;
         };
         self.raft
-            .with_machine(|state: &ClusterState| sweep.collect(state, &id.name));
+            .with_machine(|state: &ClusterState| sweep.collect(state, pager));
         let Some(key) = sweep.keys.front() else {
             if std::mem::take(&mut sweep.has_keys_of_restore) {
                 let channel = id.name.clone();

@@ -161,10 +161,30 @@ impl Node {
             }
         }
         changes.extend(state.begin_notices(due, &waiting));
+        if state.version().number.summarises_by_channel() {
+            self.name_channels(&mut changes);
+        }
         Comparison {
             changes,
             waiting,
             since,
+        }
+    }
+
+    /// Adds to each grouped notice the channels that get it in a summary of their own.
+    fn name_channels(&self, changes: &mut [NoticeChange]) {
+        for change in changes {
+            if let NoticeChange::Begins {
+                topic,
+                group: Some(_),
+                channels,
+                ..
+            } = change
+            {
+                let own = self.own_channels().iter();
+                let owners = own.filter(|each| each.has_own_summaries() && each.covers(topic));
+                channels.extend(owners.map(|owner| owner.name.clone()));
+            }
         }
     }
 

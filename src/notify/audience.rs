@@ -1,6 +1,6 @@
 //! Which notices a channel gets, and as what message.
 
-use super::{Channel, Message, Target};
+use super::{Channel, Message, Target, is_chosen};
 use quorate_rules::{ClusterId, Occasion, Topic};
 use quorate_telling::{Audience, ClusterState, Notice, NoticeTopic, Summary, TopicMeaning};
 
@@ -19,10 +19,44 @@ impl Channel {
         self.is_pager() && self.config().topics.is_none()
     }
 
+    /// The patterns of its key `services`.
+    pub fn service_patterns(&self) -> Vec<String> {
+        let config = self.config();
+        config.services.iter().map(ToString::to_string).collect()
+    }
+
+    /// Whether it gets summaries of its own, because the common ones name other people's services.
+    pub fn has_own_summaries(&self) -> bool {
+        !self.config().services.is_empty() && !self.is_for_programs() && !self.is_heartbeat()
+    }
+
+    /// Whether the topic is about one of its services. Trouble of the cluster concerns every service.
+    pub fn covers(&self, topic: &Topic) -> bool {
+        let service = topic.service();
+        service.is_none_or(|name| is_chosen(&self.config().services, name.as_str()))
+    }
+
+    /// Whether a notice is meant for a channel like this one, whatever its topic.
+    fn is_audience_of(&self, notice: &Notice) -> bool {
+        match &notice.audience {
+            Audience::All => true,
+            Audience::People(_) if self.is_for_programs() => false,
+            Audience::People(summary) => match &summary.channel {
+                Some(channel) => *channel == self.name,
+                None => !self.has_own_summaries(),
+            },
+            // A leader that lacks this channel begins no summary for it.
+            Audience::Programs if self.has_own_summaries() => {
+                !notice.summarised_for.contains(&self.name)
+            }
+            Audience::Programs => self.is_for_programs(),
+        }
+    }
+
     /// Whether it wants notices about this.
     pub fn wants(&self, topic: &Topic) -> bool {
         match topic {
-            _ if self.is_heartbeat() || self.sleeps_through(topic) => false,
+            _ if self.is_heartbeat() || self.sleeps_through(topic) || !self.covers(topic) => false,
             // The channel that fails may be the only one with all topics.
             Topic::Channel(failing) => *failing != self.name,
             _ => self.lists(topic.word()),
@@ -65,8 +99,7 @@ impl Channel {
     /// The message for a notice, if the channel wants one. `origin` distinguishes its keys from those of other clusters.
     pub fn message(&self, origin: &str, notice: &Notice) -> Option<Message> {
         let about = match &notice.audience {
-            Audience::People(_) if self.is_for_programs() => return None,
-            Audience::Programs if !self.is_for_programs() => return None,
+            _ if !self.is_audience_of(notice) => return None,
             Audience::People(_) if notice.key.is_some() && self.sleeps_through(&notice.topic) => {
                 return None;
             }
@@ -88,6 +121,7 @@ impl Channel {
         let route = notice.route.as_ref();
         // Quorate 0.2.0 sends freezes and drains to every pager, and what it has begun must end.
         let is_of_v0 = notice.key.is_none()
+            && self.covers(&notice.topic)
             && self.is_plain_pager()
             && matches!(notice.topic, Topic::Frozen(_) | Topic::Drain(_));
         (is_of_v0 || self.wants(&notice.topic)).then(|| Message {

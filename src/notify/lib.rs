@@ -5,7 +5,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `message`, `audience` | a message, and which channel gets it |
+//! | `message`, `audience`, `services` | a message, and which channel gets it |
 //! | `target`, `text` | the types of channels, and the text that each can take |
 //! | `queue`, `post` | what is sent next, and one attempt |
 //! | `email`, `pagerduty` | what only these types need |
@@ -16,6 +16,7 @@ mod message;
 mod pagerduty;
 mod post;
 mod queue;
+mod services;
 mod target;
 mod text;
 
@@ -27,6 +28,7 @@ pub use self::email::{
 };
 pub use self::message::Message;
 pub use self::queue::Progress;
+pub use self::services::{PatternError, ServicePattern, is_chosen};
 pub use self::target::{SecretUrl, Target};
 use quorate_base::{http, process, signature};
 
@@ -53,6 +55,8 @@ pub struct ChannelConfig {
     pub target: Target,
     /// The only topics that it gets. `None`: all.
     pub topics: Option<BTreeSet<String>>,
+    /// The only services whose notices it gets. Empty: all.
+    pub services: Vec<ServicePattern>,
 }
 
 /// A way to reach people.

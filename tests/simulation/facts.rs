@@ -80,6 +80,7 @@ impl Facts {
                 Some(list(open.map(|notice| &notice.text)))
             }
             Fact::Pages => Some(pages(world.inbox.all.iter())),
+            Fact::OwnersOpenPages => Some(pages(world.owner_inbox.open())),
             Fact::OpenPages => Some(pages(world.inbox.open())),
             Fact::Service(app, fact) => self.of_service(*app, fact, world, seen)?,
         };

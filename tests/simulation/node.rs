@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate::config::{Config, DynamodbSection, HttpAccess, NodeSection, Timing, TlsSection};
 use quorate::node::{self, NodeDeps};
-use quorate::notify::{self, Channel, ChannelConfig};
+use quorate::notify::{self, Channel, ChannelConfig, ServicePattern};
 use quorate::probe::{access::ProbeAccess, networks::Networks};
 use quorate::providers::{self, Providers};
 use quorate::rules::{Check, ClusterId, Probe, Target, TcpCheck};
@@ -21,6 +21,7 @@ use tokio::sync::watch;
 use turmoil::net::{TcpListener, TcpStream};
 
 use super::script::Provider;
+use super::world::inbox::OWNER_KEY;
 use super::world::providers::Client;
 use super::world::{SharedWorld, World};
 
@@ -106,37 +107,32 @@ async fn tunnel() -> io::Result<()> {
     }
 }
 
-fn channels() -> Vec<Channel> {
+fn channels(owner: Option<ServicePattern>) -> Vec<Channel> {
     let secret = Secret::new(&"0123456789abcdef".repeat(2));
     let url = || "https://people.example.test".parse().unwrap();
-    let targets = [
-        (
-            "webhook",
-            notify::Target::Webhook {
-                url: url(),
-                secret: secret.clone(),
-            },
-        ),
-        (
-            "pager",
-            notify::Target::PagerDuty {
-                routing_key: secret,
-                base_url: url(),
-            },
-        ),
+    let channel = |name, target, services| {
+        let config = ChannelConfig {
+            target,
+            topics: None,
+            services,
+        };
+        Channel::new(name, config).unwrap()
+    };
+    let pager = |routing_key| notify::Target::PagerDuty {
+        routing_key,
+        base_url: url(),
+    };
+    let webhook = notify::Target::Webhook {
+        url: url(),
+        secret: secret.clone(),
+    };
+    let mut channels = vec![
+        channel("webhook", webhook, vec![]),
+        channel("pager", pager(secret), vec![]),
     ];
-    targets
-        .map(|(name, target)| {
-            Channel::new(
-                name,
-                ChannelConfig {
-                    target,
-                    topics: None,
-                },
-            )
-            .unwrap()
-        })
-        .into()
+    let owners_pager = |service| channel("owner", pager(Secret::new(OWNER_KEY)), vec![service]);
+    channels.extend(owner.map(owners_pager));
+    channels
 }
 
 fn control(host: &str) -> Probe {
@@ -197,7 +193,7 @@ fn config(id: u64, world: &World, certificates: &Path) -> Config {
             password: Some(Secret::new(PAGE_PASSWORD)),
             ..HttpAccess::default()
         },
-        channels: channels(),
+        channels: channels(world.cluster.value("owner")),
         actions: quorate::actions::Definitions::default(),
     }
 }

@@ -85,6 +85,7 @@ pub async fn test_channels(cluster: Arc<dyn Cluster>) -> Result<v1::TestChannels
             channel: tested.name.clone(),
             r#type: tested.kind.clone(),
             failure: tested.failure.clone().unwrap_or_default(),
+            services: tested.services.clone(),
         })
     });
     Ok(v1::TestChannelsResponse {

@@ -43,6 +43,9 @@ pub enum NoticeChange {
         text: String,
         /// `None`: people get the notice itself.
         group: Option<GroupKind>,
+        /// The channels that get only some services, and this one among them. Each has a group of its own. From version 3 on.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        channels: Vec<String>,
     },
     /// With an empty text, no message is sent.
     Ends { topic: Topic, text: String },

@@ -196,6 +196,11 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether a channel that gets only some services has summaries of its own.
+    pub fn summarises_by_channel(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether the hash that nodes compare covers notices and incidents too, as it does in Quorate 0.2.0 and 0.3.0.
     pub fn hashes_telling(self) -> bool {
         self < Self::V2

@@ -2,7 +2,7 @@
 
 use quorate_rules::{Action, NoticeChange, Response, Shared, Stamp, State, Switch, Topic};
 
-use crate::notices::book::{Notices, Route};
+use crate::notices::book::{Grouping, Notices, Route};
 
 /// `None` if the action is not about notices. Any other would copy them, because they are shared.
 pub(crate) fn apply_to_notices(
@@ -37,8 +37,14 @@ fn change_notices(
     let mut has_changed = false;
     for change in changes {
         has_changed |= match change {
-            NoticeChange::Begins { topic, text, group } => {
-                notices.begin(stamp, topic, text, group.as_ref(), route(topic))
+            NoticeChange::Begins {
+                topic,
+                text,
+                group,
+                channels,
+            } => {
+                let grouping = group.as_ref().map(|kind| Grouping { kind, channels });
+                notices.begin(stamp, topic, text, grouping, route(topic))
             }
             NoticeChange::Ends { topic, text } => notices.end(stamp, topic, text, route(topic)),
             NoticeChange::Summary {

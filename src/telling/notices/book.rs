@@ -5,6 +5,7 @@
 //! repeats at most the message that it was just sending, with the same key.
 //!
 //! Programs get every notice. Where several services have the same one, people get summaries of that group in its place.
+//! A channel that gets only some services has groups of its own. So its summaries name no other service, and do not wait for one.
 
 use crate::findings::topic::TopicMeaning;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -60,6 +61,16 @@ pub struct Summary {
     pub earlier_topics: BTreeSet<String>,
     /// It only says that things get better, and ends no alarm.
     pub is_routine: bool,
+    /// The only channel that gets it. `None`: those that get all services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub channel: Option<String>,
+}
+
+/// The groups that a new notice joins: the common one of its kind, and that of each channel.
+#[derive(Clone, Copy)]
+pub(crate) struct Grouping<'g> {
+    pub(crate) kind: &'g GroupKind,
+    pub(crate) channels: &'g [String],
 }
 
 /// Where the switch of a notice leads.
@@ -100,6 +111,9 @@ pub struct Notice {
     /// The index of the beginning that it repeats after a restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats: Option<u64>,
+    /// The channels that get a summary of their own in its place.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub summarised_for: Vec<String>,
 }
 
 impl Notice {
@@ -122,7 +136,7 @@ pub struct Notices {
     switches: BTreeMap<ServiceName, Epoch>,
     /// The last notice that each channel has taken.
     delivered: BTreeMap<String, u64>,
-    /// The groups that are not over, each by the index of the notice with which it began.
+    /// The groups that are not over, each by the index of the notice with which it began, or the next free number.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     groups: BTreeMap<u64, Group>,
     /// Those of `open` that began in a group.
@@ -266,9 +280,11 @@ impl Notices {
         &self.groups
     }
 
-    /// The group that a notice of this kind would join now.
+    /// The common group that a notice of this kind would join now.
     pub(crate) fn group(&self, kind: &GroupKind, now: LogTime) -> Option<&Group> {
-        self.groups.values().find(|group| group.takes(kind, now))
+        self.groups
+            .values()
+            .find(|group| group.takes(kind, None, now))
     }
 
     /// What has begun outside of any group after this wall time.
@@ -289,7 +305,7 @@ impl Notices {
         stamp: Stamp,
         topic: &Topic,
         text: &str,
-        group: Option<&GroupKind>,
+        grouping: Option<Grouping<'_>>,
         route: Option<Route>,
     ) -> bool {
         if self.take_inherited(topic)
@@ -311,11 +327,15 @@ impl Notices {
         let mut notice = self.draft(stamp, topic, text, route);
         notice.key = self.key_of(topic, notice.index);
         self.open.insert(notice.index, topic);
-        if let (Some(kind), Some(service)) = (group, topic.service()) {
+        if let (Some(Grouping { kind, channels }), Some(service)) = (grouping, topic.service()) {
             notice.audience = Audience::Programs;
             self.grouped.insert(notice.index);
-            self.group_or_new(kind, notice.index, stamp.at)
-                .join(service, topic, text, stamp.at);
+            notice.summarised_for = channels.to_vec();
+            let owners = channels.iter().map(|name| Some(name.as_str()));
+            for channel in std::iter::once(None).chain(owners) {
+                self.group_or_new(kind, channel, notice.index, stamp.at)
+                    .join(service, topic, text, stamp.at);
+            }
         }
         self.push(notice);
         true
@@ -327,24 +347,40 @@ impl Notices {
         if self.grouped.contains(&began) {
             notice.audience = Audience::Programs;
             for group in self.groups.values_mut() {
+                notice
+                    .summarised_for
+                    .extend(group.channel_for(&notice.topic));
                 group.repeat(&notice.topic, now);
             }
         }
         self.push(notice);
     }
 
-    fn group_or_new(&mut self, kind: &GroupKind, new_id: u64, now: LogTime) -> &mut Group {
-        let known = self.groups.iter().find(|(_, group)| group.takes(kind, now));
-        let id = known.map_or(new_id, |(id, _)| *id);
+    fn group_or_new(
+        &mut self,
+        kind: &GroupKind,
+        channel: Option<&str>,
+        notice: u64,
+        now: LogTime,
+    ) -> &mut Group {
+        let known = self
+            .groups
+            .iter()
+            .find(|(_, group)| group.takes(kind, channel, now));
+        let mut id = known.map_or(notice, |(id, _)| *id);
+        // One notice can begin several groups.
+        while known.is_none() && self.groups.contains_key(&id) {
+            id = id.wrapping_add(1);
+        }
         let is_free = |key: &String| self.groups.values().all(|it| it.key.as_ref() != Some(key));
         let key = self.keyed_above.filter(|_| known.is_none()).and_then(|_| {
             (0..u32::MAX)
-                .map(|number| group_key(kind, number))
+                .map(|number| group_key(kind, channel, number))
                 .find(is_free)
         });
         self.groups
             .entry(id)
-            .or_insert_with(|| Group::new(kind.clone(), key, now))
+            .or_insert_with(|| Group::new(kind.clone(), channel, key, now))
     }
 
     /// Something ended. `false`: it had not begun. An empty text ends it without a notice.
@@ -366,6 +402,7 @@ impl Notices {
         if self.grouped.remove(&began) {
             notice.audience = Audience::Programs;
             for group in self.groups.values_mut() {
+                notice.summarised_for.extend(group.channel_for(topic));
                 group.end(topic, stamp.at);
             }
         }
@@ -397,6 +434,7 @@ impl Notices {
             topics: group.summarise(occasion, stamp.at),
             earlier_topics,
             is_routine: occasion == Occasion::Progress || group.kind == GroupKind::WayBack,
+            channel: group.channel.clone(),
         };
         let mut notice = self.draft(stamp, &topic, text, None);
         notice.audience = Audience::People(Box::new(summary));
@@ -412,8 +450,13 @@ impl Notices {
                 .filter(|it| !it.is_over && group.is_consequence(it))
             {
                 if let Some(service) = member.topic.service() {
-                    self.group_or_new(&GroupKind::Aftermath, notice.index, stamp.at)
-                        .join(service, &member.topic, "", stamp.at);
+                    self.group_or_new(
+                        &GroupKind::Aftermath,
+                        group.channel.as_deref(),
+                        notice.index,
+                        stamp.at,
+                    )
+                    .join(service, &member.topic, "", stamp.at);
                 }
             }
         }
@@ -434,6 +477,7 @@ impl Notices {
             route: route.map(Box::new),
             key: None,
             repeats: None,
+            summarised_for: vec![],
         }
     }
 

@@ -40,6 +40,15 @@ impl Member {
             .is_none_or(|was_over| was_over && !self.is_over)
     }
 
+    /// Its text. One that was cut ends after a whole word.
+    pub(crate) fn quote(&self) -> String {
+        let was_cut = self.text.chars().count() >= QUOTE_LIMIT;
+        match self.text.rsplit_once(' ') {
+            Some((whole_words, _)) if was_cut => format!("{whole_words} …"),
+            _ => self.text.clone(),
+        }
+    }
+
     fn is_switch(&self) -> bool {
         matches!(self.topic.plain(), Topic::Switch { .. })
     }
@@ -63,10 +72,18 @@ pub(crate) struct Group {
     summaries: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) key: Option<String>,
+    /// The only channel that gets its summaries. `None`: those that get all services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) channel: Option<String>,
 }
 
 impl Group {
-    pub(crate) fn new(kind: GroupKind, key: Option<String>, now: LogTime) -> Self {
+    pub(crate) fn new(
+        kind: GroupKind,
+        channel: Option<&str>,
+        key: Option<String>,
+        now: LogTime,
+    ) -> Self {
         Self {
             kind,
             services: BTreeMap::new(),
@@ -77,6 +94,7 @@ impl Group {
             last_summary: now,
             summaries: 0,
             key,
+            channel: channel.map(str::to_owned),
         }
     }
 
@@ -93,8 +111,10 @@ impl Group {
     }
 
     /// Whether a notice of this kind that begins now belongs here.
-    pub(crate) fn takes(&self, kind: &GroupKind, now: LogTime) -> bool {
-        self.kind == *kind && (self.is_outage() || self.is_young(now))
+    pub(crate) fn takes(&self, kind: &GroupKind, channel: Option<&str>, now: LogTime) -> bool {
+        self.kind == *kind
+            && self.channel.as_deref() == channel
+            && (self.is_outage() || self.is_young(now))
     }
 
     pub(crate) fn join(&mut self, service: &ServiceName, topic: &Topic, text: &str, now: LogTime) {
@@ -119,6 +139,14 @@ impl Group {
         members
             .iter_mut()
             .find(|it| it.topic == *topic && !it.is_over)
+    }
+
+    /// Its channel, if it has one and holds this open notice.
+    pub(crate) fn channel_for(&self, topic: &Topic) -> Option<String> {
+        let channel = self.channel.as_ref()?;
+        let mut members = self.services.get(topic.service()?)?.iter();
+        let is_held = members.any(|member| member.topic == *topic && !member.is_over);
+        is_held.then(|| channel.clone())
     }
 
     /// Ends a notice, if it is one of this group.
@@ -245,7 +273,7 @@ impl Group {
 }
 
 /// The key by which a pager knows a group. `number` tells apart those that are open together.
-pub(crate) fn group_key(kind: &GroupKind, number: u32) -> String {
+pub(crate) fn group_key(kind: &GroupKind, channel: Option<&str>, number: u32) -> String {
     let what = match kind {
         GroupKind::Outage { region, .. } => &format!("outage/{region}"),
         GroupKind::Alarm => "alarm",
@@ -253,5 +281,7 @@ pub(crate) fn group_key(kind: &GroupKind, number: u32) -> String {
         GroupKind::Topic(word) => word,
         GroupKind::Aftermath => "aftermath",
     };
-    format!("summary/{what}/{number}")
+    // Two channels may lead to one pager, and must not end each other's alerts.
+    let owner = channel.map(|name| format!("/{name}")).unwrap_or_default();
+    format!("summary/{what}/{number}{owner}")
 }

@@ -41,6 +41,7 @@ impl ClusterState {
 
         let begin = |(topic, text)| NoticeChange::Begins {
             group: kinds.remove(&topic),
+            channels: vec![],
             topic,
             text,
         };

@@ -42,7 +42,7 @@ impl ClusterState {
     }
 
     /// The keys of all alerts that the lost cluster may have left at a pager, the likeliest first. `None` unless it is time to end them.
-    pub fn leftover_keys(&self, channel: &str) -> Option<Vec<String>> {
+    pub fn leftover_keys(&self, channel: &str, has_own_summaries: bool) -> Option<Vec<String>> {
         let restored = self.notices.restored()?;
         if restored.swept.contains(channel)
             || !(SETTLED..FORGOTTEN).contains(&self.log_time().since(restored.at))
@@ -77,10 +77,11 @@ impl ClusterState {
         let others: Vec<_> = waves
             .chain([GroupKind::Aftermath, GroupKind::WayBack])
             .collect();
+        let owner = has_own_summaries.then_some(channel);
         let keys = |kinds: &[GroupKind], numbers: Range<u32>| -> Vec<String> {
             let numbers = numbers.filter(|_| self.services().len() > 1);
             numbers
-                .flat_map(|number| kinds.iter().map(move |kind| group_key(kind, number)))
+                .flat_map(|number| kinds.iter().map(move |kind| group_key(kind, owner, number)))
                 .collect()
         };
         Some(

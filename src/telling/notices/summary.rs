@@ -147,7 +147,12 @@ impl ClusterState {
 
         let mut parts = vec![match (down, incident.zip(ended)) {
             (0, Some((incident, ended))) => {
-                let users = match incident.affected(now) {
+                // A channel of some services gets the time of their users only.
+                let affected = match group.channel {
+                    Some(_) => impacts().map(|impact| impact.affected(now)).max(),
+                    None => Some(incident.affected(now)),
+                };
+                let users = match affected.unwrap_or_default() {
                     time if time.is_zero() => "no users were affected".to_owned(),
                     time => format!("users were affected for up to {}", human_duration(time)),
                 };
@@ -405,7 +410,7 @@ fn word_clauses(clauses: Clauses<'_>, is_quoted: impl Fn(&Member) -> bool) -> Ve
         members.sort_by_key(|it| !it.is_news());
         parts.push(format!("{clause}: {}", list_services(&members)));
         let example = members.iter().find(|it| is_quoted(it));
-        quotes.extend(example.map(|it| format!("for example \"{}\"", it.text)));
+        quotes.extend(example.map(|member| format!("for example \"{}\"", member.quote())));
     }
     if !rest.is_empty() {
         parts.push(format!("other cases: {}", list_services(&rest)));

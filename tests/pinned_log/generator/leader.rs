@@ -280,7 +280,7 @@ pub fn notify(cluster: &mut Cluster) {
     if changes.is_empty() {
         changes = state.due_summaries(&[]);
     }
-    if state.leftover_keys("pager").is_some() {
+    if state.leftover_keys("pager", false).is_some() {
         changes.push(NoticeChange::Swept {
             channel: "pager".into(),
         });

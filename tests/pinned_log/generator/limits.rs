@@ -48,6 +48,7 @@ fn fill_lists() -> Cluster {
                     topic: Topic::Node(node),
                     text: "silent".into(),
                     group: None,
+                    channels: vec![],
                 },
                 NoticeChange::Ends {
                     topic: Topic::Node(node),

@@ -434,6 +434,7 @@ fn raise_with_notices() -> Cluster {
         topic,
         text: "trouble".into(),
         group: None,
+        channels: vec![],
     };
     let begin_all = || Action::Notices(topics.clone().map(begin).into());
     let sweep = || {

@@ -25,6 +25,7 @@ pub mod known;
 mod leases;
 mod names;
 mod notices;
+mod owners;
 mod placement;
 mod previews;
 mod promise;
@@ -181,6 +182,7 @@ pub struct Bench {
     grammar: advice::Grammar,
     consensus: consensus::Consensus,
     elections: elections::Elections,
+    owners: owners::Owners,
     /// By service and the beginning of its life.
     panels: BTreeMap<(App, u64), Panel>,
     /// How much of the logs is judged.
@@ -228,6 +230,7 @@ impl Bench {
         self.elections.look(scene, court);
         self.grammar.look(scene, court);
         notices::look(scene, court);
+        self.owners.look(scene, court);
         agreement::look(scene, court);
         known::recognise(&mut court.violations[judged..], scene, None);
 

@@ -13,7 +13,7 @@ use crate::simulation::world::inbox::Notice;
 /// How long the end of a notice may take after its condition.
 const END_DELAY: u64 = 15_000;
 /// The resolution of a region that has failed twice waits until it has been up for this long.
-const SUMMARY_DELAY: u64 = 310_000;
+pub(super) const SUMMARY_DELAY: u64 = 310_000;
 /// After a restore, a pager gets about one end a second for each alert that is possible.
 const SWEEP: u64 = 300_000;
 

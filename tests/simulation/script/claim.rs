@@ -32,6 +32,7 @@ pub enum Fact {
     Open(String),
     Pages,
     OpenPages,
+    OwnersOpenPages,
     Service(App, ServiceFact),
 }
 
@@ -102,6 +103,7 @@ impl Fact {
             ["notices", word] => return topic(word).map(Self::Notices),
             ["pages"] => return Ok(Self::Pages),
             ["open", "pages"] => return Ok(Self::OpenPages),
+            ["owner", "pages"] => return Ok(Self::OwnersOpenPages),
             ["open", word] => return topic(word).map(Self::Open),
             ["dns", app] | ["dns", app, _] => (app, ServiceFact::Dns(provider(words.get(2))?)),
             ["history", app] | ["history", app, _] => {
@@ -135,7 +137,8 @@ impl Fact {
             | Self::NoticeTexts
             | Self::Open(_)
             | Self::Pages
-            | Self::OpenPages => Form::Text,
+            | Self::OpenPages
+            | Self::OwnersOpenPages => Form::Text,
             Self::Voters => Form::Numbers,
             Self::Notices(_) => Form::Words(vec!["begins", "ends"]),
             Self::Service(_, fact) => match fact {

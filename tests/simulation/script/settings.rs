@@ -82,6 +82,8 @@ pub const CLUSTER_KEYS: &[Key] = &[
     key("public_port", "no", ""),
     // Only an edit shows that provider c refuses writes.
     key("rights", "hidden", ""),
+    // A second pager gets only this service.
+    key("owner", "app", ""),
 ];
 
 /// Without them a service has two regions of one server, an A record at provider a, and a probe each second.

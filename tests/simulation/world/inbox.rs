@@ -6,12 +6,17 @@ use serde_json::Value;
 
 use crate::simulation::script::App;
 
+/// The routing key of the pager that gets only one service.
+pub const OWNER_KEY: &str = "key-of-the-owner";
+
 #[derive(Debug, Clone)]
 pub struct Notice {
     pub at: u64,
     pub is_page: bool,
     pub subject: String,
     pub is_over: bool,
+    /// A page lacks it.
+    pub is_planned: bool,
     pub topic: String,
     /// The key of its finding. A page has none.
     pub finding: String,
@@ -61,6 +66,7 @@ impl Inbox {
             is_page,
             subject: either("/dedup_key", "/notice/subject"),
             is_over: body["event_action"] == "resolve" || body["notice"]["is_over"] == true,
+            is_planned: body["notice"]["is_planned"] == true,
             topic: either("/payload/class", "/notice/topic"),
             finding: text("/notice/finding"),
             app: either("/payload/component", "/notice/service").parse().ok(),

@@ -84,7 +84,12 @@ impl Internet for SharedWorld {
 
     fn call(&self, path: &str, body: &[u8]) -> u16 {
         let world = &mut *self.lock();
-        world.inbox.receive(world.now, path, body);
+        let inbox = if String::from_utf8_lossy(body).contains(super::inbox::OWNER_KEY) {
+            &mut world.owner_inbox
+        } else {
+            &mut world.inbox
+        };
+        inbox.receive(world.now, path, body);
         200
     }
 }

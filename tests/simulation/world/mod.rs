@@ -39,6 +39,7 @@ pub struct World {
     pub requests: Requests,
     pub actions: Actions,
     pub inbox: Inbox,
+    pub owner_inbox: Inbox,
     heartbeats: Heartbeats,
     /// The tables that each seat has had a description of. Unlike a real node, it keeps that through a restart.
     described: BTreeSet<(Seat, Table)>,
@@ -75,6 +76,7 @@ impl SharedWorld {
             requests: Requests::default(),
             actions: Actions::new(&script.services),
             inbox: Inbox::default(),
+            owner_inbox: Inbox::default(),
             heartbeats: Heartbeats::default(),
             described: BTreeSet::new(),
             random: Random::new(!script.seed),
