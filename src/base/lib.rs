@@ -4,12 +4,13 @@
 //! |---|---|
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
 //! | [`text_file`], [`settings`], [`problem`] | files that people write: their encodings; the reader of TOML, which reports every mistake at once |
-//! | [`tls`], [`secret`] | certificates and identities; credentials that never get printed |
+//! | [`tls`], [`secret`], [`git`] | certificates and identities; credentials that never get printed, or committed |
 //! | [`node_user`], [`permissions`], [`shell`] | the user that a node runs as; commands that give it access to its files |
 //! | [`dns`] | the DNS protocol: messages, TSIG signatures, questions to authoritative nameservers |
 //! | [`http`], [`url`], [`headers`], [`signature`], [`process`] | calls to other people's servers and programs |
 
 pub mod dns;
+pub mod git;
 pub mod headers;
 pub mod http;
 pub mod node_user;

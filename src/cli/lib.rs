@@ -17,6 +17,7 @@ mod history;
 #[cfg(feature = "testing")]
 pub mod internals;
 pub mod local_probes;
+mod login;
 mod member;
 mod notify;
 mod pki;
@@ -42,7 +43,7 @@ use quorate_client::failure::Failure;
 use quorate_client::output::{Output, Screen};
 pub use verdict::exit_code_of;
 
-use quorate_client::{connect, files};
+use quorate_client::{connect, files, own_certificate};
 use quorate_rules::join;
 
 /// clap lists all commands in one block. This opens with the dozen that a first user needs.
@@ -65,8 +66,9 @@ Planned work:
   region drain    Moves all services out of a region, until `region undrain`
   cluster apply   Changes, upgrades and renews the nodes, from cluster.toml
 All commands:
-  backup, cluster, completions, dynamodb, explain, freeze, history, lease, member, notify, pki,
-  provider, region, restore, rollout, server, service, status, switch, unfreeze, verdict, watchdog
+  backup, cluster, completions, dynamodb, explain, freeze, history, lease, login, member, notify,
+  pki, provider, region, restore, rollout, server, service, status, switch, unfreeze, verdict,
+  watchdog
 `help COMMAND` has the options, and `help options` the connection, the output and the exit codes.
 Examples:
   quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait
@@ -156,6 +158,8 @@ enum Command {
     /// The channels that tell people what happens
     #[command(subcommand)]
     Notify(notify::Command),
+    /// Lets this computer use a cluster, with an access file from `pki issue`
+    Login(login::Arguments),
     /// The certificate authority, and certificates for nodes and people
     #[command(subcommand)]
     Pki(pki::Command),
@@ -227,10 +231,16 @@ async fn parse_and_run(
     };
 
     let mut screen = Screen::new(cli.global.output, out, err);
+    let connection = cli.global.connection.clone();
+    let may_warn = cli.command.warns_of_certificate();
     let ended = cli
         .run(&mut screen)
         .await
         .and_then(|exit| screen.out.flush().map(|()| exit).map_err(Failure::from));
+    // Only now, because the command may have renewed the certificate.
+    if may_warn && let Some(warning) = own_certificate::warning(&connection) {
+        screen.warn(warning);
+    }
     // An error that stderr does not accept has nowhere else to go.
     let _ = screen.end(
         ended
@@ -239,6 +249,16 @@ async fn parse_and_run(
             .filter(|failure| failure.exit != Exit::Done),
     );
     ended.unwrap_or_else(|failure| failure.exit)
+}
+
+impl Command {
+    /// A lease warns by itself while it runs, and a shell runs `completions` at each start.
+    fn warns_of_certificate(&self) -> bool {
+        !matches!(
+            self,
+            Self::Lease(_) | Self::Completions { .. } | Self::Documents { .. } | Self::Options(_)
+        )
+    }
 }
 
 impl Cli {
@@ -284,6 +304,7 @@ impl Cli {
                 Box::pin(member::run(command, &connection.session()?, screen)).await
             }
             Command::Notify(command) => notify::run(command, &connection.session()?, screen).await,
+            Command::Login(arguments) => Box::pin(login::run(arguments, &connection, screen)).await,
             Command::Pki(command) => pki::run(command, connection, screen).await,
             Command::Backup(arguments) if arguments.check => backup::check_file(&arguments, screen),
             Command::Backup(arguments) => {

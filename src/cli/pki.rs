@@ -1,16 +1,21 @@
 //! `quoratectl pki`: the cluster's certificate authority and its certificates. Only revocations need the cluster.
 
+mod issue;
+mod list;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{Args, Subcommand};
 
 use quorate_base::runtime::unix_time;
 use quorate_base::tls::pki::CA_DAYS;
-use quorate_base::tls::pki::{self, CaStep, CertificateFiles, Renewal, Renewed};
+use quorate_base::tls::pki::{self, CaStep, CertificateFiles, Ledger, Renewal, Renewed};
 use quorate_base::tls::{Identity, Role, pem};
+use quorate_client::access_file;
 use quorate_client::connect::{Admin, Kind, Options, Session};
+use quorate_client::context::Context;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::lease_holders::{Databases, RevocationRisk};
 use quorate_client::output::{Screen, printable, table};
@@ -40,12 +45,18 @@ pub enum Command {
         #[arg(long, default_value_t = CA_DAYS)]
         days: u32,
     },
-    /// Issues a certificate to a node or a person
+    /// Issues a certificate to a node, or to a person with the access file for `login`
     #[command(after_help = "Examples:\n  \
         quoratectl pki issue ./pki --node-id 1\n  \
         quoratectl pki issue ./pki --person alice --role operator --days 30\n  \
         quoratectl pki issue ./pki --person deploy --role pipeline --for 1h --out ./job")]
-    Issue(Issue),
+    Issue(issue::Issue),
+    /// Lists who has a certificate, with its role, its end and its revocation
+    #[command(after_help = "Examples:\n  quoratectl pki list\n  quoratectl pki list ./pki -o json")]
+    List {
+        /// The directory of the CA [default: that of your context]
+        dir: Option<PathBuf>,
+    },
     /// Renews every certificate in a directory, or replaces the CA in three steps. Nodes use the new files without a restart
     #[command(after_help = "Examples:\n  \
         quoratectl pki renew ./pki\n  \
@@ -107,114 +118,78 @@ impl From<Holder> for v1::Holder {
     }
 }
 
-/// For whom.
-#[derive(Debug, Args)]
-#[command(group = ArgGroup::new("whom").required(true).args(["node_id", "person"]))]
-pub struct Issue {
-    /// The directory of the CA
-    dir: PathBuf,
-    /// A node's id
-    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
-    node_id: Option<u64>,
-    /// A DNS name or address by which other tools reach the node
-    #[arg(long = "name", value_name = "NAME", requires = "node_id")]
-    names: Vec<String>,
-    /// The name of a person or program, as the audit log shows it
-    #[arg(long, value_name = "NAME", requires = "role")]
-    person: Option<String>,
-    /// What they may do: viewer (read), operator (switch, freeze), pipeline (services, deploys), watchdog (leases), admin (all)
-    #[arg(long, requires = "person")]
-    role: Option<Role>,
-    /// How long it is valid [default: 365]; without it, a node or watchdog gets as long as the CA
-    #[arg(long)]
-    days: Option<u32>,
-    /// How long it is valid, in place of --days
-    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration, conflicts_with_all = ["days", "node_id"])]
-    validity: Option<Duration>,
-    /// Where to write it [default: the directory of the CA]
-    #[arg(long, value_name = "DIR")]
-    out: Option<PathBuf>,
-}
-
 pub async fn run(
     command: Command,
     connection: Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let files = match command {
+    match command {
         Command::Revoke {
             holder,
             reason,
             yes,
-        } => {
-            return revoke(holder, reason, yes, &connection.session()?, screen).await;
-        }
-        Command::Reinstate { holder } => {
-            return reinstate(holder, &connection.session()?, screen).await;
-        }
-        Command::Revocations => return revocations(&connection.session()?, screen).await,
+        } => revoke(holder, reason, yes, &connection.session()?, screen).await,
+        Command::Reinstate { holder } => reinstate(holder, &connection.session()?, screen).await,
+        Command::Revocations => revocations(&connection.session()?, screen).await,
         Command::Renew {
             dir,
             replace_ca,
             days,
         } => {
+            // The last step takes the old CA from the directory, and a copy elsewhere may have only that.
+            let nodes = known_nodes(&dir, &connection);
             let renewal = if replace_ca {
                 pki::renew_ca(&dir, days, CA_DAYS)?
             } else {
                 pki::renew(&dir, days)?
             };
+            access_file::write_all(&dir, &nodes)?;
             if !replace_ca {
                 let wanted = days.map_or(CA_NOTICE, |days| Duration::from_hours(24) * days);
                 warn_of_ending_ca(&dir, wanted, screen);
             }
             warn_of_watchdogs(&dir, renewal.ca, screen);
-            return screen.answer(&renewal, |renewal| describe(&dir, renewal));
+            screen.answer(&renewal, |renewal| describe(&dir, renewal))
         }
-        Command::Init { dir, cluster, days } => pki::init(&dir, &cluster, days)?,
-        Command::Issue(Issue {
-            dir,
-            node_id,
-            names,
-            person,
-            role,
-            days,
-            validity,
-            out,
-        }) => {
-            let cluster = cluster_of(&dir)?;
-            let identity = match (node_id, person, role) {
-                (Some(id), ..) => Identity::Node { cluster, id },
-                (None, Some(name), Some(role)) => Identity::Person {
-                    cluster,
-                    role,
-                    name,
-                },
-                _ => {
-                    return Err(Failure::new(
-                        Exit::Usage,
-                        "give --node-id, or --person and --role",
-                    ));
-                }
-            };
-            let days = days.unwrap_or(pki::usual_days(&identity));
-            let validity = validity.map_or_else(|| pki::in_days(days), Ok)?;
-            warn_of_ending_ca(&dir, validity, screen);
-            pki::issue_into(
-                &dir,
-                out.as_ref().unwrap_or(&dir),
-                &identity,
-                &names,
-                validity,
-            )?
+        Command::Init { dir, cluster, days } => {
+            screen.answer(&pki::init(&dir, &cluster, days)?, describe_files)
         }
-    };
-    screen.answer(&files, |CertificateFiles { certificate, key }| {
-        format!(
-            "certificate {}\nkey         {}\n",
-            certificate.display(),
-            key.display()
-        )
-    })
+        Command::Issue(arguments) => issue::run(arguments, &connection, screen),
+        Command::List { dir } => list::run(dir, &connection, screen).await,
+    }
+}
+
+fn describe_files(CertificateFiles { certificate, key }: &CertificateFiles) -> String {
+    format!(
+        "certificate {}\nkey         {}\n",
+        certificate.display(),
+        key.display()
+    )
+}
+
+/// The caller's context, if it is one of the cluster whose CA is in `dir`.
+fn context_of(dir: &Path, connection: &Options) -> Option<Context> {
+    let context = connection.context().ok()?;
+    is_of_ca(dir, context.ca.as_deref()?).then_some(context)
+}
+
+fn is_of_ca(dir: &Path, ca: &Path) -> bool {
+    let [own, other] = [&dir.join("ca.crt"), ca].map(|file| pem::read(file).unwrap_or_default());
+    pem::share_a_certificate(&own, &other)
+}
+
+/// The nodes of the cluster whose CA is in `dir`. An access file must never name those of another cluster.
+fn known_nodes(dir: &Path, connection: &Options) -> Vec<String> {
+    let given = connection.given();
+    let are_given =
+        !given.nodes.is_empty() && given.ca.as_deref().is_none_or(|ca| is_of_ca(dir, ca));
+    if are_given {
+        return given.nodes.clone();
+    }
+    let of_context = context_of(dir, connection).map(|context| context.nodes);
+    of_context
+        .filter(|nodes| !nodes.is_empty())
+        .unwrap_or_else(|| quorate_installer::node_addresses(dir))
 }
 
 async fn revoke(
@@ -264,7 +239,8 @@ async fn revoke(
     })?;
 
     // The revocation is in force, so a failure of these questions must not fail the command.
-    match doubts(&holder, risk.is_certain, session).await {
+    let is_name_known = risk.is_certain || has_certificate(&holder.person, session.ca());
+    match doubts(&holder, is_name_known, session).await {
         Ok(doubts) => doubts.into_iter().for_each(|doubt| screen.warn(doubt)),
         Err(_) => screen.warn(
             "the name and the nodes could not be checked: see `quoratectl history audit` and `quoratectl member list`".to_owned(),
@@ -287,6 +263,17 @@ fn keep(holder: &v1::Holder, session: &Session) -> Result<KeptRevocations, Failu
         wall: millis(unix_time()),
     }])?;
     Ok(kept)
+}
+
+/// Whether the directory of this CA knows a certificate of the person.
+fn has_certificate(person: &str, ca: &Path) -> bool {
+    let ledger = std::path::absolute(ca)
+        .ok()
+        .and_then(|ca| Ledger::load(ca.parent()?).ok());
+    ledger.is_some_and(|ledger| {
+        let mut owners = ledger.certificates().map(|issued| &issued.identity);
+        owners.any(|owner| matches!(owner, Identity::Person { name, .. } if name.eq_ignore_ascii_case(person)))
+    })
 }
 
 /// Why the person or node that was meant may still have access.
@@ -318,7 +305,7 @@ async fn doubts(
         {
             doubts.push(format!(
                 "nobody called {} has changed anything: the audit log knows {}. If the name is mistyped, the person STILL HAS ACCESS: \
-                 compare it with the files ROLE-NAME.crt beside your CA",
+                 compare it with `quoratectl pki list`",
                 holder.person,
                 Vec::from_iter(people).join(", ")
             ));
@@ -423,15 +410,18 @@ fn warn_of_ending_ca(dir: &Path, wanted: Duration, screen: &mut Screen<'_>) {
 
 /// Nothing stops before the files are copied, so this comes in time.
 fn warn_of_watchdogs(dir: &Path, step: Option<CaStep>, screen: &mut Screen<'_>) {
-    let files = dir.read_dir().into_iter().flatten().flatten();
-    let names: BTreeSet<_> = files
-        .filter_map(|file| {
-            let name = file.file_name().into_string().ok()?;
-            Some(
-                name.strip_prefix("watchdog-")?
-                    .strip_suffix(".crt")?
-                    .to_owned(),
-            )
+    let entries = Ledger::load(dir).map(|ledger| ledger.entries);
+    let names: BTreeSet<_> = entries
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|entry| !entry.issued.is_expired())
+        .filter_map(|entry| match entry.issued.identity {
+            Identity::Person {
+                role: Role::Watchdog,
+                name,
+                ..
+            } => Some(name),
+            _ => None,
         })
         .collect();
     if names.is_empty() {
@@ -487,17 +477,19 @@ fn describe(dir: &Path, Renewal { ca, certificates }: &Renewal) -> String {
     }
     text += match ca {
         None | Some(CaStep::Used) => {
-            "\nnext: give each node and each person the new certificate and key"
+            "\nnext: give each node its new certificate and key, and each person the new ROLE-NAME.access"
         }
         Some(CaStep::Added | CaStep::Completed) => {
-            "\nnext: give ca.crt to every node and every person"
+            "\nnext: give ca.crt to every node, and each person the new ROLE-NAME.access"
         }
     };
     text += "; run `systemctl reload quorated` on each node\n";
     text += "watchdogs and `lease run` need these files too, or their writes and jobs stop\n";
     text += "with a cluster file, `quoratectl cluster apply` copies them to its machines\n";
     if !certificates.is_empty() {
-        text += &format!("certificates outside {dir} were not renewed: issue them again\n");
+        text += &format!(
+            "`quoratectl pki list {dir}` also shows the certificates that were not renewed\n"
+        );
     }
     if matches!(ca, Some(CaStep::Added | CaStep::Used)) {
         text += &format!("when all of them have it: quoratectl pki renew {dir} --replace-ca\n");

@@ -23,6 +23,7 @@ use tonic_types::StatusExt;
 use super::context::{self, Consistency, Context};
 use super::failure::{Attempt, Exit, Failure, UNKNOWN_OUTCOME_HINT, usage};
 use super::files::cannot;
+use super::own_certificate::OwnCertificate;
 use quorate_base::tls::{ANY_NODE, cryptography, is_valid_now, pem};
 use quorate_proto::Reply;
 use quorate_proto::errors::{LEADER_ADDRESS, NOT_INITIALISED};
@@ -51,7 +52,7 @@ const BROKEN: &str = "the connection broke";
 const ANSWER_LIMIT: usize = 64 << 20;
 
 /// How to reach the cluster.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct Options {
     #[command(flatten)]
     given: Context,
@@ -64,6 +65,11 @@ impl Options {
     /// The context file, whether it exists or not.
     pub fn file(&self) -> Option<PathBuf> {
         self.config.clone().or_else(context::default_file)
+    }
+
+    /// The options and the environment alone.
+    pub fn given(&self) -> &Context {
+        &self.given
     }
 
     /// The options, and what the context file adds to them.
@@ -92,7 +98,7 @@ impl Session {
             .collect();
         if nodes.is_empty() {
             return Err(usage("no node to ask").hint(
-                "give --node HOST:PORT, set QUORATE_NODES, or write `nodes` into ~/.config/quorate/config.toml; \
+                "run `quoratectl login FILE` with your access file, give --node HOST:PORT, or set QUORATE_NODES; \
                  `quoratectl cluster create SITE=SSH` sets up a new cluster",
             ));
         }
@@ -118,6 +124,7 @@ impl Session {
         Ok(Self {
             nodes,
             ca,
+            certificate: own.map(|(certificate, _)| certificate),
             tls: TlsConnector::from(Arc::new(tls)),
             timeout: context
                 .timeout
@@ -177,6 +184,8 @@ pub struct Session {
     nodes: Vec<String>,
     /// The file of the CA's certificate.
     ca: PathBuf,
+    /// The file of the caller's own certificate.
+    certificate: Option<PathBuf>,
     tls: TlsConnector,
     timeout: Duration,
     consistency: Consistency,
@@ -195,6 +204,8 @@ struct Kept {
 enum NoAnswer {
     /// There was no connection, so nothing was sent.
     Connect { error: String, certificate: bool },
+    /// Its own certificate has expired, so nothing was sent.
+    NodeExpired,
     /// It answered `UNAVAILABLE`.
     Unavailable(Box<Status>),
     /// The connection broke or the time was up after the request was sent.
@@ -208,6 +219,7 @@ impl Session {
         Self {
             nodes: self.nodes.clone(),
             ca: self.ca.clone(),
+            certificate: self.certificate.clone(),
             tls: self.tls.clone(),
             kept: Some(Mutex::default()),
             ..*self
@@ -295,7 +307,9 @@ impl Session {
             );
             let give_up_at = *give_up_at.get_or_insert_with(|| Instant::now() + max_wait);
             if next.is_empty() || Instant::now() >= give_up_at {
-                return Err(no_answer(kind, &attempts));
+                let own = self.certificate.as_deref();
+                let own = own.and_then(|file| OwnCertificate::load(&self.ca, file));
+                return Err(no_answer(kind, &attempts, own.as_ref()));
             }
             sleep(ELECTION_PAUSE).await;
         }
@@ -407,11 +421,10 @@ impl Session {
                 .keep_alive_while_idle(true)
         };
         self.connect(node, with_pings).await.map_err(|why| {
-            let exit = match why {
-                NoAnswer::Connect {
-                    certificate: true, ..
-                } => Exit::Forbidden,
-                _ => Exit::Unreachable,
+            let exit = if why.is_about_certificates() {
+                Exit::Forbidden
+            } else {
+                Exit::Unreachable
             };
             Failure::new(exit, why.to_string())
         })
@@ -536,6 +549,17 @@ impl NoAnswer {
         }
     }
 
+    fn is_about_certificates(&self) -> bool {
+        matches!(
+            self,
+            Self::NodeExpired
+                | Self::Connect {
+                    certificate: true,
+                    ..
+                }
+        )
+    }
+
     /// Whether the node is a member that changed nothing because it does not lead.
     fn may_lead_soon(&self) -> bool {
         matches!(self, Self::Unavailable(status) if status.code() == Code::Unavailable)
@@ -563,7 +587,7 @@ impl NoAnswer {
         };
         let (certificate, why) = match tls {
             Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
-                (true, "the node's certificate has expired".into())
+                return Self::NodeExpired;
             }
             Error::InvalidCertificate(why) => (
                 true,
@@ -604,6 +628,7 @@ impl std::fmt::Display for NoAnswer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Connect { error, .. } | Self::Lost(error) => f.write_str(error),
+            Self::NodeExpired => f.write_str("the node's certificate has expired"),
             Self::Unavailable(status) => f.write_str(status.message()),
         }
     }
@@ -617,7 +642,11 @@ fn outcome_unknown(node: &str, error: &str) -> Failure {
     .hint(UNKNOWN_OUTCOME_HINT)
 }
 
-fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
+fn no_answer(
+    kind: Kind,
+    attempts: &[(Attempt, NoAnswer)],
+    own: Option<&OwnCertificate>,
+) -> Failure {
     let statuses = attempts.iter().filter_map(|(_, why)| match why {
         NoAnswer::Unavailable(status) => Some(&**status),
         _ => None,
@@ -633,16 +662,7 @@ fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
     {
         return Failure::from_status(not_initialised);
     }
-    let certificate = |reason: &NoAnswer| {
-        matches!(
-            reason,
-            NoAnswer::Connect {
-                certificate: true,
-                ..
-            }
-        )
-    };
-    let exit = if attempts.iter().any(|(_, why)| certificate(why)) {
+    let exit = if attempts.iter().any(|(_, why)| why.is_about_certificates()) {
         Exit::Forbidden
     } else {
         Exit::Unreachable
@@ -673,13 +693,33 @@ fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
     };
     let hint = match (exit, statuses.len()) {
         (Exit::Forbidden, _) => {
-            "check --ca, --cert and --key; `quoratectl pki issue DIR --person NAME --role ROLE` makes certificates of this cluster's CA, and `quoratectl cluster apply` renews expired ones".to_owned()
+            let has_expired_node = attempts
+                .iter()
+                .any(|(_, why)| matches!(why, NoAnswer::NodeExpired));
+            advise_on_certificates(own, has_expired_node)
         }
         (_, 0) => "is `quorated` running there, and may you reach its port?".to_owned(),
         (_, answers) if answers < attempts.len() => {
-            format!("a majority of the nodes must run and reach each other: see `quoratectl member list`{stale}")
+            format!(
+                "a majority of the nodes must run and reach each other: see `quoratectl member list`{stale}"
+            )
         }
         _ => format!("try again; if it lasts, the logs of the nodes say why{stale}"),
     };
     failure.hint(hint)
+}
+
+/// What to do after a handshake has failed for a certificate.
+fn advise_on_certificates(own: Option<&OwnCertificate>, has_expired_node: bool) -> String {
+    match own {
+        Some(own) if own.is_expired() => own.describe_end(),
+        _ if has_expired_node => {
+            "run `quoratectl cluster apply` on the computer that has the CA's key: it renews the nodes' certificates".to_owned()
+        }
+        Some(own) => format!(
+            "check --ca, --cert and --key. If the cluster has a new CA, {}",
+            own.how_to_renew()
+        ),
+        None => "check --ca, --cert and --key; `quoratectl login FILE` sets all three from an access file".to_owned(),
+    }
 }

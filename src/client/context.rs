@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
+use super::access_file;
 use super::failure::{Exit, Failure, usage};
 use super::files::{expand_home, read_text};
 use quorate_base::settings::diagnostic::Problems;
@@ -120,7 +121,13 @@ impl Context {
         let wrong = |problems: Problems| {
             Failure::of_problems(Exit::Usage, &problems.in_file(path.display().to_string()))
         };
-        let Some(mut context) = parse(&read_text(path)?).map_err(wrong)? else {
+        let text = read_text(path)?;
+        // The parser's error would quote the key.
+        if access_file::is_one(&text) {
+            let why = format!("{} is an access file, not a context file", path.display());
+            return Err(usage(why).hint("run `quoratectl login FILE` with it, once"));
+        }
+        let Some(mut context) = parse(&text).map_err(wrong)? else {
             return Self::of_node(path).map_err(|error| match error {
                 ConfigError::Wrong(problems) => wrong(problems),
                 ConfigError::Unreadable { .. } => usage(error.to_string()),

@@ -45,7 +45,7 @@ pub enum Exit {
     Undecided = 11,
     /// `rollout start --wait`: traffic returned to the old region.
     TakenBack = 12,
-    /// `service apply --dry-run --exit-code`: something would change.
+    /// `… apply --dry-run --exit-code`: something would change.
     Differs = 13,
     /// A drain is in force, but some traffic has not left; `switch home` or `start`: one of several services has not moved.
     TrafficStays = 14,
@@ -293,7 +293,7 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
             "use a certificate with that role (`quoratectl pki issue DIR --person NAME --role ROLE`)"
         }
         (Code::Unauthenticated, _) => {
-            "give a client certificate of this cluster with --cert and --key"
+            "ask an admin for a new access file, and run `quoratectl login FILE`"
         }
         (Code::Unimplemented, _) => "the node runs another version than this quoratectl",
         _ => return None,

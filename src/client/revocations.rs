@@ -41,6 +41,10 @@ impl KeptRevocations {
         &self.file
     }
 
+    pub fn into_revocations(self) -> Vec<Revocation> {
+        self.revocations
+    }
+
     /// Keeps these too. Each replaces an earlier one of its holder.
     pub fn add(&mut self, new: impl IntoIterator<Item = Revocation>) -> Result<(), Failure> {
         let mut all = self.revocations.clone();
@@ -185,7 +189,7 @@ fn to_message(holder: &Holder) -> v1::Holder {
     v1::Holder { person, node_id }
 }
 
-async fn in_force(session: &Session) -> Result<Vec<Revocation>, Failure> {
+pub(super) async fn in_force(session: &Session) -> Result<Vec<Revocation>, Failure> {
     let request = v1::ListRevocationsRequest::default();
     let answer = session
         .call(Kind::Read, request, Admin::list_revocations)

@@ -5,6 +5,7 @@ use super::remains::Remains;
 use super::rolling::{Rolling, Turn};
 use quorate_base::tls::Identity;
 use quorate_base::tls::pki::Issued;
+use quorate_client::certificate_holders;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::revocations::{KeptRevocations, describe_access, revoke_in};
 use quorate_raft::Backup;
@@ -61,12 +62,15 @@ pub(super) fn restrict(
 }
 
 pub(super) fn describe(backup: &Backup, inventory: &Inventory) -> Result<String, Failure> {
-    let people = owners(inventory)?
+    let known = certificate_holders::list(&inventory.directory, None)?;
+    // The backup decides who is revoked.
+    let working = known
         .into_iter()
-        .filter_map(|owner| match owner {
-            Identity::Person { name, role, .. } => Some((name, role)),
-            Identity::Node { .. } => None,
-        });
+        .filter(|held| held.state.may_work() || held.revocation.is_some());
+    let people = working.filter_map(|held| match held.holder {
+        Holder::Person(name) => Some((name, held.role?)),
+        Holder::Node(_) => None,
+    });
     Ok(describe_access(backup.state(), people))
 }
 

@@ -11,13 +11,15 @@ use super::full_stop::{self, FullStop};
 use super::host::Host;
 use super::inventory::{Inventory, Node};
 use super::members::Members;
+use super::new_ca::Outcome;
 use super::plan::{self, Change, Effect, Vote};
 use super::programs::Catalog;
 use super::rolling::{Absentee, Leaver, Rolling, Route, Turn};
+use super::secret_files::SecretFiles;
 use super::servers::{self, Access};
 use super::warnings::warn;
 use super::{agree_on, check, http_port, last_release, machines, new_ca, turns};
-use quorate_base::tls::pki::Issued;
+use quorate_client::access_file;
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
@@ -41,6 +43,9 @@ pub struct Arguments {
     /// Check the file on every machine and show the plan, but change nothing
     #[arg(long)]
     pub(super) dry_run: bool,
+    /// With --dry-run: exit with 13 if anything would change
+    #[arg(long, requires = "dry_run")]
+    pub(super) exit_code: bool,
     /// Also replace files that were edited by hand on a machine
     #[arg(long)]
     pub(super) overwrite: bool,
@@ -70,6 +75,12 @@ pub(super) struct Applied {
     effects: String,
 }
 
+impl Applied {
+    fn changes_anything(&self) -> bool {
+        !self.changes.is_empty() || !self.deliveries.is_empty()
+    }
+}
+
 #[derive(Serialize)]
 struct NodeChange {
     id: NodeId,
@@ -83,9 +94,15 @@ pub(super) async fn run(
     connection: &Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let name = ClusterFile::load(&arguments.file)?.name;
+    let file = ClusterFile::load(&arguments.file)?;
+    let secrets = SecretFiles::near(&arguments.file, file.secret_files());
+    if arguments.dry_run {
+        secrets.warn(screen).await;
+    } else {
+        secrets.ignore(screen).await?;
+    }
     let mut context = connection.context()?;
-    let inventory = Inventory::for_cluster(&context, &name)?;
+    let inventory = Inventory::for_cluster(&context, &file.name)?;
     let _lock = inventory.lock()?;
     let _borrowed = certificates::renew_own(&mut context, &inventory, arguments.dry_run, screen)?;
     let mut rolling = Rolling {
@@ -98,8 +115,11 @@ pub(super) async fn run(
         let mut kept = KeptRevocations::beside(&rolling.inventory.ca_file())?;
         kept.add_those_of_cluster(&rolling.members.session()?)
             .await?;
+        access_file::write_all(&rolling.inventory.directory, &rolling.members.0.nodes)?;
     }
-    screen.answer(&applied, |_| text)
+    screen.answer(&applied, |_| text)?;
+    let differs = arguments.exit_code && applied.changes_anything();
+    Ok(if differs { Exit::Differs } else { Exit::Done })
 }
 
 /// Makes the machines match the file. Returns what it has done, also in words.
@@ -273,7 +293,7 @@ impl Run<'_> {
             stops_all_nodes: false,
             effects: String::new(),
         };
-        let new_ca = self.plan_new_ca(rolling, screen)?;
+        let new_ca = self.plan_new_ca(rolling, screen).await?;
         let replaces_ca = new_ca.is_some();
         applied.deliveries.extend(new_ca);
         let mut text = format!(
@@ -281,7 +301,7 @@ impl Run<'_> {
             cluster.cluster,
             arguments.file.display()
         );
-        if applied.changes.is_empty() && applied.deliveries.is_empty() {
+        if !applied.changes_anything() {
             if !arguments.dry_run {
                 self.remember(rolling)?;
             }
@@ -313,14 +333,9 @@ impl Run<'_> {
         self.remember(rolling)?;
         if replaces_ca {
             match new_ca::replace(holders, &arguments.without, rolling, screen).await? {
-                None => {
-                    text += &format!(
-                        "It has a new CA. Keep a new copy of {}\n",
-                        rolling.inventory.directory.display()
-                    )
-                }
-                Some(waiting) if arguments.replace_ca => return Err(waiting),
-                Some(waiting) => screen.warn(waiting.message),
+                Outcome::Replaced(next_steps) => text += &next_steps,
+                Outcome::Waiting(waiting) if arguments.replace_ca => return Err(waiting),
+                Outcome::Waiting(waiting) => screen.warn(waiting.message),
             }
         }
         self.require_all_reached("the others have the change")?;
@@ -378,7 +393,7 @@ impl Run<'_> {
     }
 
     /// A replacement that has begun goes on without being asked for, whenever it can.
-    fn plan_new_ca(
+    async fn plan_new_ca(
         &self,
         rolling: &Rolling,
         screen: &mut Screen<'_>,
@@ -386,14 +401,14 @@ impl Run<'_> {
         let is_asked = self.arguments.replace_ca;
         let refuse =
             |why: String| Failure::new(Exit::Refused, format!("nothing was changed: {why}"));
-        let authority = match rolling.inventory.authority()? {
-            Some(authority) if is_asked || authority.is_being_replaced() => authority,
+        match rolling.inventory.authority()? {
+            Some(authority) if is_asked || authority.is_being_replaced() => {}
             None if is_asked => {
                 let directory = rolling.inventory.directory.display();
                 return Err(refuse(format!("the CA's key is not in {directory}")));
             }
             _ => return Ok(None),
-        };
+        }
         let mut missing = self.absent();
         let down = self.holders.turns.iter().filter(|turn| turn.is_down());
         missing.extend(down.map(|turn| turn.node.site.as_str()));
@@ -408,15 +423,9 @@ impl Run<'_> {
             screen.warn(why);
             return Ok(None);
         }
-        let own = rolling
-            .members
-            .0
-            .cert
-            .as_deref()
-            .and_then(|file| Issued::load(file).ok());
         Ok(Some(Delivery {
             machine: "all".to_owned(),
-            diff: new_ca::plan(&authority, own.as_ref().map(|it| &it.identity)),
+            diff: new_ca::plan(rolling).await?,
         }))
     }
 

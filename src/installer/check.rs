@@ -15,6 +15,9 @@ use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
 use quorate_proto::errors::Violation;
 
+pub(super) const HIDDEN: &str =
+    "quorated.service hides homes and temporary directories from the node";
+
 /// Checks the new settings on each machine that changes, and names the mistakes of all.
 pub(super) async fn everywhere(
     turns: &[Turn],
@@ -120,10 +123,7 @@ fn hidden_files(turn: &Turn) -> Vec<Violation> {
     new.filter(|(_, path)| is_hidden_by_unit(Path::new(path)))
         .map(|(key, _)| Violation {
             field: turn.node.site.to_string(),
-            description: format!(
-                "{}: quorated.service hides homes and temporary directories from the node",
-                key.path()
-            ),
+            description: format!("{}: {HIDDEN}", key.path()),
         })
         .collect()
 }

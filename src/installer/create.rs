@@ -12,6 +12,7 @@ use super::host::{DATA, ETC, Host, Stage};
 use super::inventory::{Inventory, Node};
 use super::members::Members;
 use super::programs::{Catalog, ProgramOptions, Programs, describe_all};
+use super::secret_files::SecretFiles;
 use super::settings::{Key, Settings};
 use super::ssh::Ssh;
 use super::{AtSite, agree_on, file, machines, ports, require_distinct, sums};
@@ -122,6 +123,11 @@ pub(super) async fn run(
         screen,
     )?;
 
+    let sources = creation.shared.sources.iter();
+    let secrets = sources.map(|(_, given)| files::expand_home(Path::new(given)));
+    SecretFiles::near(Path::new(file::NAME), secrets)
+        .ignore(screen)
+        .await?;
     if let Err(failure) = creation.stage_programs(screen).await {
         machines::clean(&creation.hosts).await;
         return Err(failure);

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use toml::Value;
 
 use super::inventory::Node;
+use super::offline_check;
 use super::programs::Source;
 use super::settings::{Key, Settings};
 use super::ssh::check_destination;
-use super::wanted::Wanted;
+use super::wanted::{Scope, Wanted};
 use crate::setup::node_file::with_port;
 use quorate_base::problem::{self, Problem};
 use quorate_base::settings::diagnostic::Problems;
@@ -63,25 +64,49 @@ impl ClusterFile {
     /// All other tables are those of the [node file](node-file.md), and apply to every machine. The status page's address and password go
     /// into `[node]`. Leave out `[tls]`, and the keys `cluster`, `id`, `site`, `data`, `listen` and `advertise`: each machine keeps its own.
     pub fn load(path: &Path) -> Result<Self, Failure> {
+        Self::load_within(path, Scope::Whole)
+    }
+
+    /// Reads no secret, and also refuses what `cluster apply` leaves to the machines, as far as the file shows it.
+    pub(super) fn load_offline(path: &Path) -> Result<Self, Failure> {
+        Self::load_within(path, Scope::Offline)
+    }
+
+    fn load_within(path: &Path, scope: Scope) -> Result<Self, Failure> {
         let text = read_text(path).map_err(|failure| {
             if path.exists() {
                 return failure;
             }
             failure.hint("`quoratectl cluster export > cluster.toml` writes the file of a cluster that exists")
         })?;
-        Self::parse(&text, &std::path::absolute(path)?.with_file_name("")).map_err(|problems| {
-            Failure::of_problems(Exit::Invalid, &problems.in_file(path.display().to_string()))
-        })
+        Self::read(&text, &std::path::absolute(path)?.with_file_name(""), scope).map_err(
+            |problems| {
+                Failure::of_problems(Exit::Invalid, &problems.in_file(path.display().to_string()))
+            },
+        )
     }
 
+    #[cfg(any(test, feature = "testing"))]
     pub fn parse(text: &str, directory: &Path) -> Result<Self, Problems> {
+        Self::read(text, directory, Scope::Whole)
+    }
+
+    /// Where its secrets are on this computer.
+    pub(super) fn secret_files(&self) -> Vec<PathBuf> {
+        let machines = self.machines.iter();
+        machines
+            .flat_map(|machine| machine.wanted.secret_files.clone())
+            .collect()
+    }
+
+    fn read(text: &str, directory: &Path, scope: Scope) -> Result<Self, Problems> {
         let document = Document::parse(text, Some("provider"))?;
         let all = Settings::parse(text)?;
         let (name, mut machines, [jobs, watchdogs]) = document.read(|file| {
             let name = file.need("name").and_then(|value| value.parse());
-            let programs = common_keys(file, directory);
+            let programs = common_keys(file, directory, scope);
             let machines = file.need("machine").and_then(|value| {
-                value.table(|table| machines(table, programs.as_ref(), directory))
+                value.table(|table| machines(table, programs.as_ref(), directory, scope))
             });
             let servers = ["jobs", "watchdogs"].map(|key| servers(file, key));
             (name, machines.unwrap_or_default(), servers)
@@ -93,8 +118,24 @@ impl ClusterFile {
             let table = ["machine", written.as_str()];
             let own = all.within(&table).filter(is_section);
             let shared = all.filter(is_section);
-            let found;
-            (machine.wanted, found) = Wanted::read(shared.clone().with(&own), directory);
+            let port = match scope {
+                Scope::Offline => offline_check::likely_port(machine),
+                // A member keeps its port, which the file need not have.
+                Scope::Whole => "1".to_owned(),
+            };
+            let mut found;
+            (machine.wanted, found) = Wanted::read(
+                shared.clone().with(&own),
+                directory,
+                scope,
+                &format!("localhost:{port}"),
+            );
+            if scope == Scope::Offline {
+                found.extend(offline_check::problems_of_settings(
+                    machine,
+                    !jobs.is_empty(),
+                ));
+            }
             for mut problem in found {
                 if closeness(&own, &problem.path) > closeness(&shared, &problem.path)
                     || own.0.keys().any(|key| problem.path.is_within(&key.path()))
@@ -108,6 +149,9 @@ impl ClusterFile {
                     problems.push(problem);
                 }
             }
+        }
+        if scope == Scope::Offline {
+            problems.extend(offline_check::shared_addresses(&machines));
         }
         document.validated::<()>(Err(problems));
         let machines = machines.into_iter().map(|(_, machine)| machine).collect();
@@ -159,13 +203,19 @@ fn closeness(settings: &Settings, path: &problem::Path) -> usize {
 ///
 /// A machine with the Debian package needs a `.deb`. The command waits up to 10 minutes for dpkg's lock.
 /// The nodes also get the ready-made actions, in `/usr/lib/quorate`. For a directory of programs, the actions must be in `../lib/quorate`.
-fn common_keys(table: &Table<'_, '_>, directory: &Path) -> Option<Source> {
+fn common_keys(table: &Table<'_, '_>, directory: &Path, scope: Scope) -> Option<Source> {
     for section in SECTIONS {
         table.get(section);
     }
+    let read_release = |text: &str| {
+        let release = Source::release(text)?;
+        let refusal =
+            offline_check::refusal_of_programs(&release).filter(|_| scope == Scope::Offline);
+        refusal.map_or(Ok(release), Err)
+    };
     let release = table
         .get("version")
-        .and_then(|value| value.read(Source::release));
+        .and_then(|value| value.read(read_release));
     let Some(programs) = table.get("programs") else {
         return release;
     };
@@ -175,6 +225,8 @@ fn common_keys(table: &Table<'_, '_>, directory: &Path) -> Option<Source> {
         }
         let path = directory.join(expand_home(Path::new(text)));
         match path.metadata() {
+            // Nobody keeps programs in Git.
+            _ if scope == Scope::Offline => Ok(Source::Directory(path)),
             Ok(found) if found.is_dir() => Ok(Source::Directory(path)),
             Ok(_) => Ok(Source::Package(path)),
             Err(error) => Err(format!("cannot read {}: {error}", path.display())),
@@ -193,6 +245,7 @@ fn machines(
     table: &Table<'_, '_>,
     programs: Option<&Source>,
     directory: &Path,
+    scope: Scope,
 ) -> Vec<(String, Machine)> {
     let entries = table.entries();
     if !(3..=9).contains(&entries.len()) {
@@ -221,7 +274,7 @@ fn machines(
             let address = table.get("address").and_then(|value| {
                 value.read(|text| url::target(&with_port(text), None).map(|_| with_port(text)))
             });
-            let programs = common_keys(table, directory).or_else(|| programs.cloned());
+            let programs = common_keys(table, directory, scope).or_else(|| programs.cloned());
             Some(Machine {
                 site: site.ok()?,
                 ssh: ssh?,

@@ -98,13 +98,27 @@ fn open_for_jobs(settings: &mut Settings, node: &Node) -> Result<(), &'static st
         };
         settings.set(&HTTP, &format!("{all}:{PORT}"));
     }
-    let is_other_token = |key: &Key| key.last().starts_with("http_token") && !key.is_in(&TOKEN);
-    if !is_open(settings) {
-        Err("needs an `http` address that other machines can reach: remove that key")
+    check_for_jobs(settings).map_err(|(_, why)| why)
+}
+
+/// The setting that would keep jobs from the port, and why.
+pub(super) fn check_for_jobs(settings: &Settings) -> Result<(), (Key, &'static str)> {
+    let is_other_token = |key: &&Key| key.last().starts_with("http_token") && !key.is_in(&TOKEN);
+    if settings.has(&HTTP) && !is_open(settings) {
+        Err((
+            Key::new(&HTTP),
+            "needs an `http` address that other machines can reach: remove that key",
+        ))
     } else if settings.has(&CERTIFICATE) && !names_node_certificate(settings) {
-        Err("needs each node's own certificate for HTTPS: remove `http_certificate` and `http_key`")
-    } else if settings.0.keys().any(is_other_token) {
-        Err("needs the nodes' token in a file: use `http_token_file`, or no such key")
+        Err((
+            Key::new(&CERTIFICATE),
+            "needs each node's own certificate for HTTPS: remove `http_certificate` and `http_key`",
+        ))
+    } else if let Some(key) = settings.0.keys().find(is_other_token) {
+        Err((
+            key.clone(),
+            "needs the nodes' token in a file: use `http_token_file`, or no such key",
+        ))
     } else {
         Ok(())
     }
@@ -164,11 +178,11 @@ pub(super) fn refusal(turn: &Turn) -> Option<Failure> {
     })
 }
 
-/// Whether other machines reach the port, and need the cluster's CA for it.
-pub(super) fn needs_ca(settings: &Settings) -> bool {
+/// Whether programs on other machines can use the port, and need the cluster's CA for it. Without a token, it serves only people.
+pub(super) fn programs_need_ca(settings: &Settings) -> bool {
     let own = settings.text_of(&["tls", "certificate"]);
     let is_own = own.is_some() && own == settings.text_of(&CERTIFICATE);
-    is_open(settings) && (is_own || names_node_certificate(settings))
+    is_open(settings) && has_token(settings) && (is_own || names_node_certificate(settings))
 }
 
 /// Where jobs ask the node.
@@ -343,6 +357,17 @@ mod tests {
             let refused = open_for_jobs(&mut settings, &node("192.0.2.1:7700"));
             assert!(refused.unwrap_err().contains(words), "{written}");
         }
+    }
+
+    #[test]
+    fn a_port_with_only_the_status_page_has_no_jobs_that_need_the_ca() {
+        let needs = |secret: &str| {
+            let port =
+                "[node]\nhttp = '0.0.0.0:7701'\nhttp_certificate = '/etc/quorate/node-1.crt'";
+            programs_need_ca(&Settings::parse(&format!("{port}\n{secret} = '/s'")).unwrap())
+        };
+        assert!(needs("http_token_file"));
+        assert!(!needs("http_password_file"));
     }
 
     #[test]

@@ -83,6 +83,14 @@ impl Node {
     }
 }
 
+/// The addresses of the nodes that the CA's directory knows.
+pub fn node_addresses(directory: &Path) -> Vec<String> {
+    let inventory = Inventory::load(directory).ok().flatten();
+    inventory
+        .map(|inventory| inventory.context().nodes)
+        .unwrap_or_default()
+}
+
 impl Inventory {
     pub fn load(directory: &Path) -> Result<Option<Self>, Failure> {
         let file = directory.join(FILE);
@@ -287,10 +295,7 @@ impl Inventory {
             }
             return Ok(None);
         };
-        let ours = self.trusted();
-        let [ours, theirs] =
-            [&ours, &host.found.ca].map(|text| pem::certificates(text).unwrap_or_default());
-        if !ours.iter().any(|ca| theirs.contains(ca)) {
+        if !pem::share_a_certificate(&self.trusted(), &host.found.ca) {
             let why = format!(
                 "it is node {} of a cluster {} whose CA is not in {}",
                 node.id,

@@ -27,6 +27,7 @@ mod last_release;
 mod machines;
 mod members;
 mod new_ca;
+mod offline_check;
 mod pauses;
 mod plan;
 mod ports;
@@ -38,10 +39,12 @@ mod replace;
 mod restore;
 mod rewrite;
 mod rolling;
+mod secret_files;
 mod servers;
 mod settings;
 pub mod setup;
 mod ssh;
+mod stand_ins;
 mod sums;
 mod turns;
 mod upgrade;
@@ -55,6 +58,7 @@ use std::str::FromStr;
 
 use clap::Subcommand;
 
+pub use self::inventory::node_addresses;
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::{Output, Screen};
@@ -67,6 +71,8 @@ use quorate_rules::{Site, printable_lines};
 pub enum Command {
     /// Sets up a cluster on three or five machines. Repeat it after a failure
     Create(create::Arguments),
+    /// Checks cluster.toml without secrets, ssh or a cluster, as for a pull request
+    Check(offline_check::Arguments),
     /// Makes the machines match cluster.toml: settings, secrets, certificates, members and programs
     Apply(apply::Arguments),
     /// Prints the cluster.toml of a cluster that exists
@@ -90,6 +96,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     match command {
         Command::Create(arguments) => create::run(arguments, &connection, screen).await,
+        Command::Check(arguments) => offline_check::run(arguments, screen).await,
         Command::Apply(arguments) => Box::pin(apply::run(arguments, &connection, screen)).await,
         Command::Export(arguments) => export::run(arguments, &connection, screen).await,
         Command::Destroy(arguments) => destroy::run(arguments, &connection, screen).await,

@@ -16,15 +16,18 @@ use super::certificates::{Holders, renew_own};
 use super::http_port;
 use super::members::Members;
 use super::rolling::Rolling;
-use quorate_base::tls::pki::{self, Authority, CA_DAYS, CaStep};
+use quorate_base::shell::quote;
+use quorate_base::tls::pki::{self, Authority, CA_DAYS, CaStep, Issued, Ledger};
 use quorate_base::tls::{Identity, Role};
+use quorate_client::access_file;
+use quorate_client::certificate_holders::{self, ClusterRecords};
 use quorate_client::connect::{Admin, Kind, Watchdogs};
 use quorate_client::context::Context;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::lease_holders::Databases;
 use quorate_client::output::Screen;
 use quorate_proto::v1;
-use quorate_rules::join;
+use quorate_rules::{Holder, join};
 
 /// Those who ask the HTTP port, and are no server under `jobs`.
 const HTTP: &str = "http";
@@ -33,38 +36,87 @@ const IN_USE: Duration = Duration::from_secs(5);
 /// How long the servers may take to show their new certificates.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
+pub(super) enum Outcome {
+    /// With what the person must do now.
+    Replaced(String),
+    Waiting(Failure),
+}
+
 /// The lines of the plan.
-pub(super) fn plan(authority: &Authority, own: Option<&Identity>) -> Vec<String> {
+pub(super) async fn plan(rolling: &Rolling) -> Result<Vec<String>, Failure> {
     let mut lines = vec![
         "~ a new CA: every machine trusts both, gets a new certificate, and forgets the old CA"
             .to_owned(),
     ];
-    let is_other_person = |owner: &Identity| {
-        Some(owner) != own
-            && matches!(owner, Identity::Person { role, .. } if *role != Role::Watchdog)
-    };
-    let people = authority.owners().into_iter().filter(is_other_person);
-    let people: BTreeSet<_> = people
-        .filter_map(|it| name(&it).map(str::to_owned))
-        .collect();
+    let people = other_people(rolling).await?;
     if !people.is_empty() {
+        let names = people.iter().map(|(name, role)| format!("{name} ({role})"));
         lines.push(format!(
-            "! without access until you give them ca.crt and their new files from {}: {}",
-            authority.directory().display(),
-            join(&people, ", ")
+            "! without access until you give them a new access file: {}",
+            join(names, ", ")
         ));
     }
-    lines
+    Ok(lines)
 }
 
-/// Goes as far as it can. Returns what it waits for, if anything. `without` names holders that it does not wait for.
+/// The people and pipelines with access, apart from the caller.
+async fn other_people(rolling: &Rolling) -> Result<BTreeSet<(String, Role)>, Failure> {
+    let (directory, members) = (&rolling.inventory.directory, &rolling.members);
+    let records = ClusterRecords::ask(directory, &members.session()?).await?;
+    let own = members
+        .0
+        .cert
+        .as_deref()
+        .and_then(|file| Issued::load(file).ok());
+    let is_own = |person: &str, own_role: Role| matches!(own.as_ref().map(|own| &own.identity), Some(Identity::Person { name, role, .. }) if name == person && *role == own_role);
+
+    let mut people = BTreeSet::new();
+    for held in certificate_holders::list(directory, Some(&records))? {
+        if let (Holder::Person(name), Some(role)) = (held.holder, held.role)
+            && held.state.may_work()
+            && role != Role::Watchdog
+            && !is_own(&name, role)
+        {
+            people.insert((name, role));
+        }
+    }
+    Ok(people)
+}
+
+/// What each of these people needs, now that the old CA is gone.
+fn next_steps(people: BTreeSet<(String, Role)>, rolling: &Rolling) -> Result<String, Failure> {
+    let directory = &rolling.inventory.directory;
+    let mut text = format!(
+        "It has a new CA. Keep a new copy of {}\n",
+        directory.display()
+    );
+    let all = certificate_holders::list(directory, None)?;
+    for (name, role) in people {
+        let holder = Holder::Person(name.clone());
+        let mut own = all.iter().filter(|held| {
+            held.holder == holder && held.role == Some(role) && held.state.may_work()
+        });
+        let step = match own.find_map(|held| held.file.as_deref()) {
+            Some(file) => format!("needs {}", access_file::beside(file).display()),
+            None => format!(
+                "needs a new certificate: quoratectl pki issue {} --person {name} --role {role}",
+                quote(&directory.to_string_lossy())
+            ),
+        };
+        text += &format!("{name} ({role}) {step}\n");
+    }
+    Ok(text)
+}
+
+/// Goes as far as it can. `without` names holders that it does not wait for.
 pub(super) async fn replace(
     holders: &Holders<'_>,
     without: &[String],
     rolling: &mut Rolling,
     screen: &mut Screen<'_>,
-) -> Result<Option<Failure>, Failure> {
+) -> Result<Outcome, Failure> {
     let directory = rolling.inventory.directory.clone();
+    let people = other_people(rolling).await?;
     if !Authority::load(&directory)?.is_being_replaced() {
         pki::renew_ca(&directory, None, CA_DAYS)?;
     }
@@ -102,10 +154,10 @@ pub(super) async fn replace(
                 .filter_map(|it| name(&it.issued.identity).map(str::to_owned)),
         );
     }
-    screen.progress("new CA: waiting for watchdogs and jobs")?;
-    let laggards = wait_for_holders(holders, &served, without, &authority, members).await?;
+    access_file::write_all(&directory, &members.0.nodes)?;
+    let laggards = wait_for_holders(holders, &served, without, &authority, members, screen).await?;
     if !laggards.is_empty() {
-        return Ok(Some(waiting(&laggards, &authority)));
+        return Ok(Outcome::Waiting(waiting(&laggards, &authority)));
     }
 
     let only_new = tempfile::NamedTempFile::new()?;
@@ -128,7 +180,8 @@ pub(super) async fn replace(
         of_new_ca.wait_for_trust(member).await?;
     }
     while pki::renew_ca(&directory, None, CA_DAYS)?.ca != Some(CaStep::Completed) {}
-    Ok(None)
+    access_file::write_all(&directory, &members.0.nodes)?;
+    Ok(Outcome::Replaced(next_steps(people, rolling)?))
 }
 
 fn name(identity: &Identity) -> Option<&str> {
@@ -153,6 +206,7 @@ async fn wait_for_holders(
     without: &[String],
     authority: &Authority,
     members: &Members,
+    screen: &mut Screen<'_>,
 ) -> Result<BTreeSet<String>, Failure> {
     let give_up_at = Instant::now() + MAX_WAIT;
     let request = v1::ListRevocationsRequest::default();
@@ -165,6 +219,7 @@ async fn wait_for_holders(
         .map(|it| it.person)
         .chain(without.to_vec())
         .collect();
+    let mut is_announced = false;
     loop {
         let sightings = sightings(holders, authority, members).await?;
         let mut laggards = laggards(&sightings, served);
@@ -175,6 +230,13 @@ async fn wait_for_holders(
         };
         if !laggards.iter().any(is_on_its_way) || Instant::now() >= give_up_at {
             return Ok(laggards);
+        }
+        if !is_announced {
+            screen.progress(&format!(
+                "new CA: waiting until these use it: {}",
+                join(&laggards, ", ")
+            ))?;
+            is_announced = true;
         }
         sleep(IN_USE / 5).await;
     }
@@ -204,11 +266,12 @@ async fn sightings(
     authority: &Authority,
     members: &Members,
 ) -> Result<Vec<Sighting>, Failure> {
-    let owners = authority.owners();
+    let ledger = Ledger::load(authority.directory())?;
     let is_new = |holder: &str, expires: SystemTime| {
-        let own = owners.iter().filter(|it| name(it) == Some(holder));
-        let mut kept = own.filter_map(|it| authority.kept(it));
-        expires == authority.expires() || kept.any(|it| it.expires == expires)
+        let is_that_one =
+            |issued: &&Issued| name(&issued.identity) == Some(holder) && issued.expires == expires;
+        let mut known = ledger.certificates().filter(is_that_one);
+        expires == authority.expires() || known.any(|issued| issued.is_of(authority.certificate()))
     };
     let seen = |holder: &str, expires: Option<SystemTime>, is_in_use| Sighting {
         name: holder.to_owned(),
@@ -216,28 +279,21 @@ async fn sightings(
         is_in_use,
     };
 
-    let mut all = vec![];
-    for owner in &owners {
-        if let Identity::Person {
-            role: Role::Watchdog,
-            name,
-            ..
-        } = owner
-        {
-            all.push(seen(name, None, false));
-        }
-    }
-    let has_https = holders.turns.iter().any(|it| {
-        http_port::needs_ca(&it.machine.wanted.settings)
-            || http_port::needs_ca(&it.host.found.settings)
+    let issued = watchdogs_of_old_ca(&ledger, authority).into_iter();
+    let mut all: Vec<_> = issued.map(|name| seen(name, None, false)).collect();
+    let has_https = holders.turns.iter().any(|turn| {
+        http_port::programs_need_ca(&turn.machine.wanted.settings)
+            || http_port::programs_need_ca(&turn.host.found.settings)
     });
     if has_https && holders.access.is_none() {
         all.push(seen(HTTP, None, false));
     }
     for answer in members.survey().await?.answers() {
         for holder in &answer.lease_holders {
-            let expires = holder.certificate_expires.and_then(|it| it.try_into().ok());
-            if expires.is_some() || has_https {
+            let expires: Option<SystemTime> =
+                holder.certificate_expires.and_then(|it| it.try_into().ok());
+            // A job whose certificate has expired gets no lease from either CA.
+            if expires.map_or(has_https, |expires| expires > SystemTime::now()) {
                 all.push(seen(
                     &holder.name,
                     expires,
@@ -275,6 +331,32 @@ async fn sightings(
     Ok(all)
 }
 
+/// The watchdogs with a certificate of the old CA that has not expired, wherever its file went.
+fn watchdogs_of_old_ca<'l>(ledger: &'l Ledger, authority: &Authority) -> BTreeSet<&'l str> {
+    let trusted = authority.trusted();
+    let mut names = BTreeSet::new();
+    for entries in ledger.by_owner() {
+        let Identity::Person {
+            role: Role::Watchdog,
+            name,
+            ..
+        } = &entries[0].issued.identity
+        else {
+            continue;
+        };
+        let all = entries.iter().map(|entry| &entry.issued);
+        let (new, old): (Vec<_>, Vec<_>) = all
+            .filter(|issued| issued.is_of(&trusted))
+            .partition(|issued| issued.is_of(authority.certificate()));
+        // A release without a ledger may have begun the replacement, and left only the new certificate.
+        let is_old_one_unknown = old.is_empty() && !new.is_empty();
+        if is_old_one_unknown || old.iter().any(|issued| !issued.is_expired()) {
+            names.insert(name.as_str());
+        }
+    }
+    names
+}
+
 fn waiting(laggards: &BTreeSet<String>, authority: &Authority) -> Failure {
     let names = join(laggards, ", ");
     let http = if laggards.contains(HTTP) {
@@ -294,6 +376,34 @@ fn waiting(laggards: &BTreeSet<String>, authority: &Authority) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_old_ca_stays_for_a_watchdog_whose_files_were_written_elsewhere() {
+        let [ca, away] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        pki::init(ca.path(), &"c".parse().unwrap(), CA_DAYS).unwrap();
+        for owner in ["quorate://c/watchdog/eu", "quorate://c/pipeline/deploy"] {
+            let validity = pki::in_days(90).unwrap();
+            pki::issue_into(
+                ca.path(),
+                away.path(),
+                &owner.parse().unwrap(),
+                &[],
+                validity,
+            )
+            .unwrap();
+        }
+        for _ in 0..2 {
+            pki::renew_ca(ca.path(), None, CA_DAYS).unwrap();
+        }
+        let (ledger, authority) = (
+            Ledger::load(ca.path()).unwrap(),
+            Authority::load(ca.path()).unwrap(),
+        );
+        assert_eq!(
+            watchdogs_of_old_ca(&ledger, &authority),
+            BTreeSet::from(["eu"])
+        );
+    }
 
     #[test]
     fn the_old_ca_stays_for_whoever_is_not_known_to_have_the_new_one() {

@@ -19,6 +19,7 @@ use super::members::Members;
 use super::programs::Catalog;
 use super::remains::{self, Remains};
 use super::rolling::{Rolling, Turn};
+use super::secret_files::SecretFiles;
 use super::{access, agree_on, apply, certificates, check, machines, turns};
 use quorate_base::runtime::unix_time;
 use quorate_client::connect::Options;
@@ -66,6 +67,9 @@ pub(super) async fn run(
     let file = ClusterFile::load(&arguments.file)?;
     let (mut context, inventory) = find_ca(&file, connection)?;
     let _lock = inventory.lock()?;
+    SecretFiles::near(&arguments.file, file.secret_files())
+        .ignore(screen)
+        .await?;
     certificates::renew_own(&mut context, &inventory, false, screen)?;
     let mut rolling = Rolling {
         members: Members(context),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use toml::{Table, Value};
 
 use quorate_base::headers::is_secret_header;
-use quorate_base::problem::{Path, Segment};
+use quorate_base::problem::{Path, Problem, Segment};
 use quorate_base::settings::{diagnostic::Problems, plain_table};
 use quorate_base::url;
 
@@ -53,6 +53,35 @@ impl Key {
             // In an action's other tables, the user chooses the keys.
             ["action", .., table, _] if table != "secrets" => false,
             _ => self.last().ends_with("_file"),
+        }
+    }
+
+    /// Whether its value is the path of a secret.
+    pub fn names_secret(&self) -> bool {
+        self.names_file() && (self.last().ends_with("_file") || self.last().ends_with("key"))
+    }
+
+    /// The other key of a certificate and its private key.
+    pub(super) fn partner(&self) -> Option<Self> {
+        let last = match self.last() {
+            "certificate" => "key",
+            "key" => "certificate",
+            "http_certificate" => "http_key",
+            "http_key" => "http_certificate",
+            _ => return None,
+        };
+        let mut partner = self.clone();
+        partner.0.pop();
+        partner.0.push(last.to_owned());
+        Some(partner)
+    }
+
+    pub(super) fn problem(&self, message: impl Into<String>) -> Problem {
+        Problem {
+            path: self.path(),
+            message: message.into(),
+            hint: None,
+            because: vec![],
         }
     }
 

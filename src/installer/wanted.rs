@@ -1,19 +1,21 @@
 //! What the cluster file asks of one node: its settings, and the files that are copied to it.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::path::{Component, Path, PathBuf};
 
 use toml::Value;
 
 use super::host::{DATA, ETC};
 use super::settings::{Key, Settings};
+use super::stand_ins::{self, StandIns};
 use crate::setup::node_file::{listen, secret_file};
-use quorate_base::problem::{self, Problem};
+use quorate_base::problem::Problem;
 use quorate_base::text_file;
 use quorate_client::files::expand_home;
 use quorate_config as config;
+use quorate_providers::config::BuildError;
 use quorate_rules::NodeId;
 
 /// The largest files that are copied, in bytes.
@@ -25,6 +27,27 @@ pub struct Wanted {
     /// With the paths of the node, and without its identity.
     pub settings: Settings,
     pub files: Vec<CopiedFile>,
+    /// Where the secrets among the copied files are on this computer.
+    pub secret_files: Vec<PathBuf>,
+}
+
+/// What a reader of the cluster file may expect of this computer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// It has every file that is copied.
+    Whole,
+    /// It has only what belongs in Git.
+    Offline,
+}
+
+impl Scope {
+    fn reads(self, key: &Key, path: &Path) -> bool {
+        let leaves_clone =
+            path.starts_with("~") || path.components().any(|part| part == Component::ParentDir);
+        // A certificate is kept with its key.
+        let is_public = !key.names_secret() && key.partner().is_none();
+        self == Self::Whole || is_public && !leaves_clone
+    }
 }
 
 /// It has no `Debug`, because most are secrets.
@@ -38,20 +61,35 @@ pub struct CopiedFile {
 
 impl Wanted {
     /// Reads the files with relative paths. Also returns the mistakes that can be found without the node's machine.
-    pub fn read(written: Settings, directory: &Path) -> (Self, Vec<Problem>) {
+    ///
+    /// `address` is the node's, or any if it is not known.
+    pub(super) fn read(
+        written: Settings,
+        directory: &Path,
+        scope: Scope,
+        address: &str,
+    ) -> (Self, Vec<Problem>) {
         let mut wanted = Self {
             settings: written.filter(|key| !key.is_identity()),
-            files: vec![],
+            ..Self::default()
         };
         let mut problems = vec![];
         for key in written.0.keys().filter(|key| key.is_identity()) {
-            problems.push(problem(
-                key.path(),
-                "each machine keeps this setting for itself: remove it".to_owned(),
-            ));
+            problems.push(key.problem("each machine keeps this setting for itself: remove it"));
         }
         for (key, path) in written.files().filter(|(_, path)| !path.starts_with('/')) {
-            match content(key, &directory.join(expand_home(Path::new(path)))) {
+            let file = directory.join(expand_home(Path::new(path)));
+            if key.names_secret() {
+                wanted.secret_files.push(file.clone());
+            }
+            if path.is_empty() {
+                problems.push(key.problem("the path is empty"));
+                continue;
+            }
+            if !scope.reads(key, Path::new(path)) {
+                continue;
+            }
+            match content(key, &file) {
                 Ok(content) => {
                     let name = name_on_node(key, &written);
                     wanted
@@ -65,98 +103,96 @@ impl Wanted {
                     });
                 }
                 // The path is not shown: people write the secret itself in its place.
-                Err(error) => problems.push(problem(
-                    key.path(),
-                    format!(
-                        "cannot read this file from {}: {error}",
-                        directory.display()
-                    ),
-                )),
+                Err(error) => problems.push(key.problem(format!(
+                    "cannot read this file from {}: {error}",
+                    directory.display()
+                ))),
             }
         }
-        match wanted.check() {
+        match wanted.check(scope, address) {
             Ok(found) => problems.extend(found),
-            Err(error) => problems.push(problem(
-                problem::Path::default(),
-                format!("no temporary file for the check: {error}"),
-            )),
+            Err(error) => problems
+                .push(Key::new(&[]).problem(format!("no temporary file for the check: {error}"))),
         }
         (wanted, problems)
     }
 
-    /// Reads the settings as a node would.
-    fn check(&self) -> io::Result<Vec<Problem>> {
-        let temporary = tempfile::tempdir()?;
-        let directory = temporary.path();
-        std::fs::set_permissions(
-            directory,
-            std::os::unix::fs::PermissionsExt::from_mode(0o700),
-        )?;
-        let mut settings = identity("any", 1, "any", "localhost:1").with(&self.settings);
-        let mut on_node: Vec<_> = self
+    fn copy_of(&self, key: &Key) -> Option<&CopiedFile> {
+        self.files.iter().find(|file| file.key == *key)
+    }
+
+    /// The keys that name a variable of the node, with that name.
+    fn variables(&self) -> impl Iterator<Item = (&Key, &str)> {
+        let named = self
             .settings
             .0
-            .keys()
-            .filter(|key| key.last().ends_with("_env"))
-            .collect();
+            .iter()
+            .filter(|(key, _)| key.last().ends_with("_env"));
+        named.filter_map(|(key, value)| Some((key, value.as_str()?)))
+    }
+
+    /// The keys whose files or variables the check has made up.
+    pub(super) fn keys_not_read(&self) -> impl Iterator<Item = &Key> {
+        let named = self.settings.files().chain(self.variables());
+        named
+            .map(|(key, _)| key)
+            .filter(|key| self.copy_of(key).is_none())
+    }
+
+    /// Reads the settings as a node would, with stand-ins for the files and variables that are not here.
+    fn check(&self, scope: Scope, address: &str) -> io::Result<Vec<Problem>> {
+        let mut stand_ins = StandIns::new()?;
+        let mut settings = identity("any", 1, "any", address).with(&self.settings);
         for (key, _) in self.settings.files() {
-            let mut path = directory.join("on.the.node");
-            if let Some(file) = self.files.iter().find(|file| file.key == *key) {
-                path = directory.join(&file.name);
-                OpenOptions::new()
-                    .write(true)
-                    .create_new(true)
-                    .mode(0o700)
-                    .open(&path)?
-                    .write_all(&file.content)?;
-            } else {
-                on_node.push(key);
-            }
+            // A real certificate does not fit a made-up key.
+            let lacks_partner = key
+                .partner()
+                .is_some_and(|partner| self.copy_of(&partner).is_none());
+            let path = match self.copy_of(key).filter(|_| !lacks_partner) {
+                Some(file) => stand_ins.write(&file.name, &file.content)?,
+                None => stand_ins.file_for(key, &self.settings)?,
+            };
             settings
                 .0
                 .insert(key.clone(), path.display().to_string().into());
         }
-        let Err(found) = config::parse(&settings.text(&[]), &|_| None) else {
-            return Ok(vec![]);
-        };
+        let variables: BTreeMap<_, _> = self
+            .variables()
+            .map(|(key, name)| (name, stand_ins::secret(key, &self.settings)))
+            .collect();
 
-        // What is only on the node is missing here, and so is all that would be read from it.
-        let follows_from = |path: &problem::Path, key: &Key| {
-            let table = Key(key.0[..key.0.len().min(2)].to_vec()).path();
-            let is_written = settings.0.keys().any(|it| it.path() == *path);
-            *path == key.path()
-                || !is_written && path.is_within(&table)
-                || key.is_in(&["action"]) && path.is_within(&table) && key.0.len() > 3
-                || key.is_in(&["probes"])
-                    && ["control", "probes"]
-                        .iter()
-                        .any(|it| path.is_within(&Key::new(&[it]).path()))
+        let shown = |message: &str| {
+            message.replace(
+                &format!("{}/", stand_ins.directory().display()),
+                "the file for ",
+            )
         };
-        let own = found
-            .iter()
-            .filter(|it| !on_node.iter().any(|key| follows_from(&it.path, key)));
-        Ok(own
-            .map(|it| Problem {
-                hint: it
-                    .hint
-                    .as_ref()
-                    .map(|hint| hint.replace("\"/path\"", "\"PATH\"")),
-                ..problem(
-                    it.path.clone(),
-                    it.message
-                        .replace(&format!("{}/", directory.display()), "the file for "),
-                )
-            })
-            .collect())
-    }
-}
-
-fn problem(path: problem::Path, message: String) -> Problem {
-    Problem {
-        path,
-        message,
-        hint: None,
-        because: vec![],
+        Ok(
+            match config::parse(&settings.text(&[]), &|name| variables.get(name).cloned()) {
+                Err(found) => found
+                    .iter()
+                    .map(|found| Problem {
+                        path: found.path.clone(),
+                        message: shown(&found.message),
+                        hint: found
+                            .hint
+                            .as_ref()
+                            .map(|hint| hint.replace("\"/path\"", "\"PATH\"")),
+                        because: vec![],
+                    })
+                    .collect(),
+                // Otherwise each machine builds its providers itself.
+                Ok((config, _)) if scope == Scope::Offline => {
+                    let errors = quorate_providers::config::build(&config.providers, vec![]).err();
+                    let describe = |error: BuildError| {
+                        Key::new(&["provider", error.provider.as_str()])
+                            .problem(shown(&error.problem))
+                    };
+                    errors.into_iter().flatten().map(describe).collect()
+                }
+                Ok(_) => vec![],
+            },
+        )
     }
 }
 

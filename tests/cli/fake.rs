@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 pub const SITES: [&str; 3] = ["oslo", "paris", "rome"];
 /// 2026-11-23 12:00:00 UTC.
-const WALL: u64 = 1_795_435_200_000;
+pub const WALL: u64 = 1_795_435_200_000;
 
 /// What the fake cluster does and holds.
 pub struct Fake {

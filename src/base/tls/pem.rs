@@ -33,6 +33,12 @@ pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, &'static 
     }
 }
 
+/// Whether two lists of CAs have one in common, as those of one cluster have.
+pub fn share_a_certificate(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(|pem| certificates(pem).unwrap_or_default());
+    one.iter().any(|certificate| other.contains(certificate))
+}
+
 pub fn private_key(pem: &str) -> Result<PrivateKeyDer<'static>, &'static str> {
     if pem.contains("ENCRYPTED") {
         return Err("the private key has a password: remove it with `openssl pkey`");

@@ -1,8 +1,9 @@
 //! Creates the cluster's CA, and issues certificates to nodes and people.
 //!
-//! Only the owner can read private keys (mode 0600). No file is left incomplete, and only a renewal replaces one.
+//! Only the owner can read private keys (mode 0600), and Git ignores them. No file is left incomplete, and only a renewal replaces one.
 
 mod expiry;
+mod ledger;
 mod renewal;
 
 use std::fs::{self, OpenOptions};
@@ -20,7 +21,9 @@ use time::{Duration, OffsetDateTime};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 pub use self::expiry::{Authority, Issued, Pair};
+pub use self::ledger::{Ledger, LedgerEntry};
 pub use self::renewal::{CaStep, Renewal, Renewed, renew, renew_ca};
+use crate::git;
 use crate::tls::{self, Identity, Role};
 use quorate_rules::ClusterId;
 
@@ -33,6 +36,9 @@ const CA: &str = "ca";
 const SKEW: Duration = Duration::hours(1);
 /// The longest validity, in days.
 const MAX_DAYS: u32 = 36_500;
+const PRIVATE: u32 = 0o600;
+/// The files with private keys: alone, on their way to replace another, and joined with a certificate.
+const KEY_FILES: [&str; 3] = ["/*.key", "/*.key.new", "/*.access"];
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct CertificateFiles {
@@ -90,6 +96,16 @@ pub fn ca_expiry(dir: &Path) -> Result<std::time::SystemTime, PkiError> {
     Ok(Ca::load(dir)?.expires.into())
 }
 
+/// When the oldest of these CAs was made.
+pub fn oldest_ca(authorities: &str) -> Option<std::time::SystemTime> {
+    let made = |der: &CertificateDer<'_>| {
+        let (_, parsed) = X509Certificate::from_der(der).ok()?;
+        Some((parsed.validity().not_before.to_datetime() + SKEW).into())
+    };
+    let all = tls::pem::certificates(authorities).ok()?;
+    all.iter().filter_map(made).min()
+}
+
 /// A new CA and its key, PEM.
 fn make_ca(name: &str, days: u32) -> Result<(String, String), PkiError> {
     let mut params = params(in_days(days)?)?;
@@ -113,7 +129,7 @@ pub fn issue(
     issue_into(dir, dir, identity, extra_sans, in_days(days)?)
 }
 
-/// As [`issue`], for any time and into any directory. It replaces only a certificate that was issued for less than a day.
+/// As [`issue`], for any time and into any directory. It replaces only a certificate that [`is_replaceable`].
 pub fn issue_into(
     dir: &Path,
     out: &Path,
@@ -148,24 +164,44 @@ pub fn issue_into(
         source,
     };
     fs::create_dir_all(out).map_err(failed)?;
-    if is_short_lived(&out.join(format!("{stem}.crt"))) {
-        for ending in ["key", "crt"] {
-            // The key may have gone to its user already.
-            let _ = fs::remove_file(out.join(format!("{stem}.{ending}")));
-        }
+    let files = files_of(out, &stem);
+    if files.certificate.exists() && is_replaceable(&files.certificate, &ca, dir)? {
+        ledger::record(dir, &certificate, Some(&files.certificate))?;
+        renewal::replace_pair((&files.certificate, &files.key), &certificate, &key)?;
+        return Ok(files);
     }
-    write_pair(out, &stem, &certificate, &key)
+
+    let files = write_pair(out, &stem, &certificate, &key)?;
+    // A certificate that no list shows would be forgotten when its owner leaves.
+    if let Err(error) = ledger::record(dir, &certificate, None) {
+        let _ = (
+            fs::remove_file(&files.key),
+            fs::remove_file(&files.certificate),
+        );
+        return Err(error);
+    }
+    Ok(files)
+}
+
+/// Whether the certificate was issued for less than a day, or is a person's that needs a successor.
+fn is_replaceable(file: &Path, ca: &Ca, dir: &Path) -> Result<bool, PkiError> {
+    let Ok(old) = Issued::load(file) else {
+        return Ok(false);
+    };
+    if old.is_short_lived() {
+        return Ok(true);
+    }
+    let is_person = matches!(old.identity, Identity::Person { .. });
+    let needs_successor = old.is_expired() || old.ends_soon() || !old.is_of(&ca.certificate);
+    // Two clusters can have one name, and the key of the other must not be lost.
+    let is_ours = old.is_of(&ca.trusted.concat())
+        || Ledger::load(dir)?.certificates().any(|known| *known == old);
+    Ok(is_person && needs_successor && is_ours)
 }
 
 /// Whether the file has a certificate that was issued for less than a day. Nobody renews such a one.
 fn is_short_lived(file: &Path) -> bool {
-    let lifetime = || {
-        let chain = tls::pem::certificates(&read(file).ok()?).ok()?;
-        let (_, certificate) = X509Certificate::from_der(&chain[0]).ok()?;
-        let validity = certificate.validity();
-        Some(validity.not_after.to_datetime() - validity.not_before.to_datetime() - SKEW)
-    };
-    lifetime().is_some_and(|lifetime| lifetime < Duration::hours(23))
+    Issued::load(file).is_ok_and(|issued| issued.is_short_lived())
 }
 
 /// So many days, if a certificate may be valid for them.
@@ -179,7 +215,7 @@ pub fn in_days(days: u32) -> Result<std::time::Duration, PkiError> {
 }
 
 /// The name of an identity's files, without their ending.
-fn stem(identity: &Identity) -> String {
+pub fn stem(identity: &Identity) -> String {
     match identity {
         Identity::Node { id, .. } => format!("node-{id}"),
         Identity::Person { role, name, .. } => format!("{role}-{name}"),
@@ -338,20 +374,33 @@ fn read(path: &Path) -> Result<String, PkiError> {
     })
 }
 
+fn files_of(dir: &Path, stem: &str) -> CertificateFiles {
+    CertificateFiles {
+        certificate: dir.join(format!("{stem}.crt")),
+        key: dir.join(format!("{stem}.key")),
+    }
+}
+
+/// Keeps all keys of a directory from `git add`. Call it before a key is written there.
+pub fn ignore_keys(dir: &Path) -> Result<(), PkiError> {
+    let ignored = git::ignore_patterns(dir, &KEY_FILES);
+    ignored.map(drop).map_err(|source| PkiError::Io {
+        path: dir.to_owned(),
+        source,
+    })
+}
+
 fn write_pair(
     dir: &Path,
     stem: &str,
     certificate: &str,
     key: &str,
 ) -> Result<CertificateFiles, PkiError> {
-    let paths = CertificateFiles {
-        certificate: dir.join(format!("{stem}.crt")),
-        key: dir.join(format!("{stem}.key")),
-    };
+    let paths = files_of(dir, stem);
     if paths.certificate.exists() {
         return Err(PkiError::Exists(paths.certificate));
     }
-    write_new(&paths.key, key, 0o600)?;
+    write_new(&paths.key, key, PRIVATE)?;
     if let Err(e) = write_new(&paths.certificate, certificate, 0o644) {
         let _ = fs::remove_file(&paths.key);
         return Err(e);
@@ -360,6 +409,9 @@ fn write_pair(
 }
 
 fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), PkiError> {
+    if mode == PRIVATE {
+        ignore_keys(&path.with_file_name(""))?;
+    }
     let io = |source: io::Error| match source.kind() {
         io::ErrorKind::AlreadyExists => PkiError::Exists(path.to_owned()),
         _ => PkiError::Io {
@@ -399,7 +451,7 @@ mod tests {
     fn issues_to_nodes_and_people_and_overwrites_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let cluster: ClusterId = "c1".parse().unwrap();
-        let ca = init(dir.path(), &cluster, 10).unwrap();
+        let ca = init(dir.path(), &cluster, 100).unwrap();
         assert!(matches!(
             init(dir.path(), &cluster, 10),
             Err(PkiError::Exists(_))
@@ -410,7 +462,7 @@ mod tests {
             name: "ada".to_owned(),
         };
         for identity in [node("c1", 1), node("c1", 2), person] {
-            let paths = issue(dir.path(), &identity, &[], 5).unwrap();
+            let paths = issue(dir.path(), &identity, &[], 50).unwrap();
             let pem = fs::read_to_string(&paths.certificate).unwrap();
             assert_eq!(Identity::from_pem(&pem).as_ref(), Ok(&identity));
             assert!(matches!(

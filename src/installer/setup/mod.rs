@@ -14,6 +14,7 @@ use clap::Args;
 use nix::unistd::{Group, geteuid};
 
 use self::node_file::{NodeFile, SharedOptions, explain};
+use quorate_base::git;
 use quorate_base::text_file;
 use quorate_base::tls::Identity;
 use quorate_client::linux::become_owner;
@@ -117,6 +118,14 @@ pub fn run(setup: Setup, file: &Path, check: impl Fn(&Config) -> Result<()>) -> 
 
     fs::create_dir_all(directory)
         .with_context(|| format!("cannot create {}", directory.display()))?;
+    // Tools that keep /etc in Git want its secrets too.
+    if git::is_in_repository(directory) && !directory.starts_with("/etc") {
+        let secrets = node_file.shared.secrets().map(|(name, _)| name);
+        for name in secrets.chain([format!("node-{id}.key")]) {
+            git::ignore_file(&directory.join(name))
+                .with_context(|| format!("cannot write in {}", directory.display()))?;
+        }
+    }
     let mut new_files = NewFiles(vec![]);
     for (place, text) in files {
         new_files

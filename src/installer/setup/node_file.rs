@@ -48,15 +48,15 @@ pub struct Shared {
 impl SharedOptions {
     /// Reads the secrets, and asks for what is missing.
     pub fn complete(self) -> Result<Shared> {
-        let provider = if self.provider.is_empty() {
+        let (provider, words) = if self.provider.is_empty() {
             provider::ask()?
         } else {
-            provider::given(&self.provider)?
+            (provider::given(&self.provider)?, self.provider)
         };
         Ok(Shared {
             provider,
             channel: vec![],
-            sources: sources(PROVIDER, &self.provider),
+            sources: sources(PROVIDER, &words),
             controls: self.controls,
             allow: self.allow,
         })

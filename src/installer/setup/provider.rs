@@ -54,7 +54,8 @@ pub(super) fn given(words: &[String]) -> Result<Settings> {
     Ok(provider)
 }
 
-pub(super) fn ask() -> Result<Settings> {
+/// Also returns `KEY=@FILE` for each secret that was read from a file.
+pub(super) fn ask() -> Result<(Settings, Vec<String>)> {
     ensure!(
         is_person(),
         "--provider is missing, and each run needs it, for example: --provider cloudflare token=@FILE"
@@ -71,30 +72,30 @@ pub(super) fn ask() -> Result<Settings> {
         .interact()?;
     let (kind, setup) = offered[chosen];
     let mut provider = vec![("type".to_owned(), Setting::Plain(kind.to_owned()))];
+    let mut files = vec![];
     for question in setup.questions {
         let setting = if question.is_secret {
-            Setting::Secret(ask_secret(question.prompt)?)
+            let (secret, file) = ask_secret(question.prompt)?;
+            files.extend(file.map(|file| format!("{}=@{file}", question.key)));
+            Setting::Secret(secret)
         } else {
             Setting::Plain(Input::new().with_prompt(question.prompt).interact_text()?)
         };
         provider.push((question.key.to_owned(), setting));
     }
-    Ok(provider)
+    Ok((provider, files))
 }
 
-/// Asks until the answer is a secret, or a file that can be read.
-fn ask_secret(prompt: &str) -> Result<Secret> {
+/// Asks until the answer is a secret, or a file that can be read. Also returns that file.
+fn ask_secret(prompt: &str) -> Result<(Secret, Option<String>)> {
     let prompt = format!("{prompt}, or its file as @FILE (not shown)");
     loop {
         let typed = Password::new().with_prompt(&prompt).interact()?;
         let is_file = expand_home(Path::new(&typed)).is_file();
-        match typed
-            .strip_prefix('@')
-            .or(is_file.then_some(&typed))
-            .map(from_file)
-        {
-            None => return Ok(typed.into()),
-            Some(Ok(secret)) => return Ok(secret),
+        let file = typed.strip_prefix('@').or(is_file.then_some(&typed));
+        match file.map(from_file) {
+            None => return Ok((typed.into(), None)),
+            Some(Ok(secret)) => return Ok((secret, file.map(str::to_owned))),
             // What was typed may be a secret that begins with @, so it is not repeated.
             Some(Err(error)) => note(format!("this file cannot be read: {}", error.root_cause())),
         }

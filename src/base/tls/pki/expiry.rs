@@ -12,7 +12,10 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::renewal::{NEXT_KEY, replace_pair};
-use super::{Ca, PERSON_DAYS, PkiError, in_days, is_short_lived, read, request, stem, usual_days};
+use super::{
+    Ca, PERSON_DAYS, PkiError, SKEW, in_days, is_short_lived, ledger, read, request, stem,
+    usual_days,
+};
 use crate::secret::Secret;
 use crate::tls::{Identity, PeerTls, cryptography, pem};
 
@@ -21,6 +24,10 @@ const DAY: Duration = Duration::from_hours(24);
 const PERSON_NOTICE: Duration = DAY.saturating_mul(90);
 /// Releases before 0.4.0 gave machines a year, so those are all due.
 const MACHINE_NOTICE: Duration = DAY.saturating_mul(366);
+/// So long before its end, each command warns the user of a certificate.
+const USER_NOTICE: Duration = DAY.saturating_mul(30);
+/// A certificate that was issued for no longer is meant for one job, whose user knows of its end.
+const ONE_JOB: Duration = DAY.saturating_mul(2);
 
 /// What a certificate says.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,8 +36,8 @@ pub struct Issued {
     /// The further DNS names and addresses of a node.
     pub names: Vec<String>,
     pub expires: SystemTime,
-    begins: SystemTime,
-    der: CertificateDer<'static>,
+    pub(super) begins: SystemTime,
+    pub(super) der: CertificateDer<'static>,
 }
 
 /// A certificate and its key, PEM.
@@ -63,6 +70,27 @@ impl Issued {
 
     pub fn is_expired(&self) -> bool {
         self.expires <= SystemTime::now()
+    }
+
+    pub fn issued_at(&self) -> SystemTime {
+        self.begins + SKEW.unsigned_abs()
+    }
+
+    fn lifetime(&self) -> Duration {
+        let lifetime = self.expires.duration_since(self.issued_at());
+        lifetime.unwrap_or_default()
+    }
+
+    /// Whether it was issued for less than a day. Nobody renews such a one.
+    pub fn is_short_lived(&self) -> bool {
+        self.lifetime() < Duration::from_hours(23)
+    }
+
+    /// Whether it is in its last 30 days, and was meant to last.
+    pub fn ends_soon(&self) -> bool {
+        // The two ends of a certificate are read from the clock one after the other.
+        let was_meant_to_last = self.lifetime() > ONE_JOB + Duration::from_mins(1);
+        was_meant_to_last && !self.is_expired() && self.expires < SystemTime::now() + USER_NOTICE
     }
 
     /// Whether one of these CAs has issued it, however long ago.
@@ -201,6 +229,7 @@ impl Authority {
         all.sort();
         all.dedup();
         let pair = self.sign(identity, &all, in_days(usual_days(identity))?)?;
+        ledger::record(&self.dir, &pair.certificate, Some(&files.0))?;
         pair.save(&files.0, &files.1)?;
         Ok(pair)
     }

@@ -3,20 +3,22 @@
 //! Nodes trust every certificate in `ca.crt`. So the CA is replaced in three steps, and the files are copied after each:
 //!
 //! 1. `ca.crt` gets a second CA. Its key waits in `next-ca.key`.
-//! 2. That key becomes `ca.key`, and issues all certificates again.
+//! 2. That key becomes `ca.key`, and issues all certificates again, also those of people whose files are elsewhere.
 //! 3. The first CA leaves `ca.crt`.
 //!
 //! The files alone say which step is next. A step that was interrupted is repeated.
 
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 
 use super::{
-    CA, Ca, Issued, PkiError, in_days, is_short_lived, make_ca, read, usual_days, write_new,
+    CA, Ca, Issued, Ledger, PRIVATE, PkiError, files_of, in_days, is_short_lived, ledger, make_ca,
+    read, stem, usual_days, write_new,
 };
-use crate::tls::PeerTls;
+use crate::tls::{Identity, PeerTls, Role};
 
 /// The key of a CA that has not issued anything yet.
 pub(super) const NEXT_KEY: &str = "next-ca.key";
@@ -57,7 +59,7 @@ pub fn renew(dir: &Path, days: Option<u32>) -> Result<Renewal, PkiError> {
     let ca = Ca::load(dir)?;
     let certificates = issued(dir)?
         .iter()
-        .map(|file| renew_one(&ca, file, days))
+        .map(|file| renew_one(&ca, dir, file, days))
         .collect::<Result<_, _>>()?;
     Ok(Renewal {
         ca: None,
@@ -71,9 +73,11 @@ pub fn renew_ca(dir: &Path, days: Option<u32>, ca_days: u32) -> Result<Renewal, 
     let ca = Ca::load(dir)?;
     if next_key.exists() {
         rename(&next_key, &dir.join(format!("{CA}.key")))?;
+        let mut certificates = renew(dir, days)?.certificates;
+        certificates.extend(renew_outside(&Ca::load(dir)?, dir)?);
         return Ok(Renewal {
             ca: Some(CaStep::Used),
-            ..renew(dir, days)?
+            certificates,
         });
     }
     let trusted = dir.join(format!("{CA}.crt"));
@@ -81,7 +85,7 @@ pub fn renew_ca(dir: &Path, days: Option<u32>, ca_days: u32) -> Result<Renewal, 
     if ca.trusted.first() == Some(&ca.certificate) {
         let (certificate, key) = make_ca(&ca.name, ca_days)?;
         replace(&trusted, &(ca.certificate + &certificate), 0o644)?;
-        write_new(&next_key, &key, 0o600)?;
+        write_new(&next_key, &key, PRIVATE)?;
         return Ok(Renewal {
             ca: Some(CaStep::Added),
             certificates: vec![],
@@ -98,52 +102,84 @@ pub fn renew_ca(dir: &Path, days: Option<u32>, ca_days: u32) -> Result<Renewal, 
             old.push(file);
         }
     }
-    if old.is_empty() {
-        replace(&trusted, &ca.certificate, 0o644)?;
-        return Ok(Renewal {
-            ca: Some(CaStep::Completed),
-            certificates: vec![],
-        });
-    }
-    let certificates = old
+    let mut certificates: Vec<_> = old
         .iter()
-        .map(|file| renew_one(&ca, file, days))
+        .map(|file| renew_one(&ca, dir, file, days))
         .collect::<Result<_, _>>()?;
+    certificates.extend(renew_outside(&ca, dir)?);
+    let step = if certificates.is_empty() {
+        replace(&trusted, &ca.certificate, 0o644)?;
+        CaStep::Completed
+    } else {
+        CaStep::Used
+    };
     Ok(Renewal {
-        ca: Some(CaStep::Used),
+        ca: Some(step),
         certificates,
     })
 }
 
 /// The certificates in a directory, except those of CAs and those that were meant to last for hours.
 fn issued(dir: &Path) -> Result<Vec<PathBuf>, PkiError> {
-    let cannot = |source| PkiError::Io {
-        path: dir.to_owned(),
-        source,
-    };
-    let files = fs::read_dir(dir)
-        .map_err(cannot)?
-        .map(|entry| entry.map(|entry| entry.path()));
-    let mut files = files.collect::<io::Result<Vec<_>>>().map_err(cannot)?;
-    files.retain(|file| {
-        file.extension().is_some_and(|it| it == "crt")
-            && file.file_stem().is_some_and(|it| it != CA)
-            && !is_short_lived(file)
-    });
-    files.sort();
+    let mut files = ledger::certificate_files(dir)?;
+    files.retain(|file| file.file_stem().is_some_and(|stem| stem != CA) && !is_short_lived(file));
     Ok(files)
 }
 
-fn renew_one(ca: &Ca, file: &Path, days: Option<u32>) -> Result<Renewed, PkiError> {
-    let Issued {
-        identity, names, ..
-    } = Issued::load(file)?;
-    let validity = in_days(days.unwrap_or(usual_days(&identity)))?;
-    let (certificate, key) = ca.sign(&identity, &names, validity)?;
+/// Gives a certificate of the new CA to each person who has only one of the old CA, in a file that is not in `dir`.
+///
+/// The new one ends when the old one does: a guest of a week must not get a year.
+fn renew_outside(ca: &Ca, dir: &Path) -> Result<Vec<Renewed>, PkiError> {
+    let trusted = ca.trusted.concat();
+    let mut renewed = vec![];
+    for entries in Ledger::load(dir)?.by_owner() {
+        let all = entries.iter().map(|entry| &entry.issued);
+        let has_new = all.clone().any(|issued| issued.is_of(&ca.certificate));
+        let working = all.filter(|issued| {
+            !issued.is_expired() && !issued.is_short_lived() && issued.is_of(&trusted)
+        });
+        let Some(old) = working
+            .max_by_key(|issued| issued.expires)
+            .filter(|_| !has_new)
+        else {
+            continue;
+        };
+        let validity = match old.identity {
+            Identity::Node { .. } => continue,
+            Identity::Person {
+                role: Role::Watchdog,
+                ..
+            } => in_days(usual_days(&old.identity))?,
+            Identity::Person { .. } => {
+                let left = old.expires.duration_since(SystemTime::now());
+                left.unwrap_or_default().max(Duration::from_mins(1))
+            }
+        };
+        let file = files_of(dir, &stem(&old.identity)).certificate;
+        renewed.push(reissue(ca, dir, old, &file, validity)?);
+    }
+    Ok(renewed)
+}
+
+fn renew_one(ca: &Ca, dir: &Path, file: &Path, days: Option<u32>) -> Result<Renewed, PkiError> {
+    let old = Issued::load(file)?;
+    let validity = in_days(days.unwrap_or(usual_days(&old.identity)))?;
+    reissue(ca, dir, &old, file, validity)
+}
+
+fn reissue(
+    ca: &Ca,
+    dir: &Path,
+    old: &Issued,
+    file: &Path,
+    validity: Duration,
+) -> Result<Renewed, PkiError> {
+    let (certificate, key) = ca.sign(&old.identity, &old.names, validity)?;
     let key_file = file.with_extension("key");
+    ledger::record(dir, &certificate, Some(file))?;
     replace_pair((file, &key_file), &certificate, &key)?;
     Ok(Renewed {
-        owner: identity.to_string(),
+        owner: old.identity.to_string(),
         certificate: file.to_owned(),
         key: key_file,
         expires: humantime::format_rfc3339_seconds(Issued::load(file)?.expires).to_string(),
@@ -156,7 +192,7 @@ pub(super) fn replace_pair(
     key: &str,
 ) -> Result<(), PkiError> {
     // A node that reads the files between these two lines keeps its old certificate, and reads them again.
-    replace(key_file, key, 0o600)?;
+    replace(key_file, key, PRIVATE)?;
     replace(certificate_file, certificate, 0o644)
 }
 
