@@ -117,8 +117,8 @@ until quoratectl verdict get app -o json | jq -e '.verdict.regions[0].verdict ==
 php "$scratch/eu/artisan" up
 END
     on laptop chmod +x deploy.sh
-    follow deploy.md 'role pipeline'
-    QUORATE_CERT=job/pipeline-deploy.crt QUORATE_KEY=job/pipeline-deploy.key follow deploy.md deploy.sh
+    follow pipeline.md 'role pipeline' 'quoratectl login'
+    QUORATE_CONFIG=runner/quorate/config.toml follow deploy.md deploy.sh
     is_protected
     switches_were adopt
 }

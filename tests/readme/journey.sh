@@ -72,6 +72,7 @@ change_nothing() {
     grep -q 'nothing to do' "$scratch/out" || fail 'an exported file makes no difference' laptop
 
     # Only the last machine can tell: its copy of the secret is not for the user quorate.
+    check 'the nodes match the file' <<< "$apply --dry-run --exit-code"
     check 'two changes' <<'END'
 for node in 203.0.113.11 198.51.100.12 192.0.2.14 198.51.100.14 203.0.113.15; do
     ssh root@$node 'cat > /etc/second-url && chgrp quorate /etc/second-url && chmod 640 /etc/second-url' < slack-url.txt
@@ -81,6 +82,7 @@ printf '[notify.second]\ntype = "slack"\nurl_file = "/etc/second-url"\n' | cat c
 printf '[machine.paris.log]\nlevel = "warn"\n' | cat cluster.toml - > good.toml
 END
     refused 'a bad setting' 8 /etc/second-url "$apply bad.toml"
+    refused 'a difference' 13 'dry run: nothing was changed' "$apply --dry-run --exit-code good.toml"
     lose node-4 node-6
     refused 'a restart of one of the last three' 3 majority "$apply good.toml"
     diff <(echo "$before") <(machines) || fail 'no machine has changed' laptop
@@ -129,6 +131,17 @@ END
     check 'the right key' <<< "${create/@quorate.key/@new.key} --yes"
 }
 
+# Everything that the guides have left in the home so far, with the CA and the pipeline's login.
+find_no_secret_in_git() {
+    check 'git add takes no secret' <<'END'
+git init --quiet .
+git add --dry-run . > added
+rm -r .git
+grep -F "'cluster.toml'" added
+if grep -E "(quorate[.]key|slack-url.txt|page-password|quorate/.*[.](key|access))'" added; then exit 1; fi
+END
+}
+
 find_no_secret() {
     local home=$layers/laptop/home
     {
@@ -143,11 +156,13 @@ find_no_secret() {
 
 apply='quoratectl cluster apply --yes'
 
-follow deploy.md 'mkdir services' 'export QUORATE_NODES'
+follow deploy.md 'mkdir services'
+follow pipeline.md
 follow service-file.md
 [[ -z ${grpc_tools:-} ]] || PATH=$grpc_tools:$PATH follow grpc.md
 upgrade_and_replace
 follow cluster.md page-password 'cluster apply'
+find_no_secret_in_git
 change_key
 grow_and_upgrade_during_an_outage
 change_nothing

@@ -26,6 +26,7 @@ plan_with_other_providers() {
 
 follow_quickstart() {
     follow install.md 'cluster create'
+    check 'Git ignores the secrets' <<< 'grep -Fx /quorate.key .gitignore && grep -Fx /slack-url.txt .gitignore'
     follow protect.md 'service init' 'notify test'
     check 'five commands' <<< "test $(sed '/^quoratectl notify test/q' "$install" "$protect" | grep -c '^quoratectl') = 5"
     check 'no node has the key of the CA, and the record is adopted' <<'END'

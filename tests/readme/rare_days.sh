@@ -100,6 +100,8 @@ a_new_ca_waits_for_every_holder() {
     check 'two holders' <<END
 quoratectl pki issue "$ca" --person db --role watchdog
 quoratectl pki issue "$ca" --person worker --role viewer
+quoratectl pki issue "$ca" --person deploy --role pipeline --days 90 --out job
+quoratectl login job/pipeline-deploy.access --config job.toml
 sed -i '1i watchdogs = ["root@203.0.113.10"]' cluster.toml
 cp "$ca/ca.crt" old-ca.crt
 END
@@ -107,10 +109,15 @@ END
     hold eu watchdog-db /etc/quorate-watchdog
     hold us viewer-worker /etc/worker
     refused 'two are not in the file' 3 'without it: http, worker' "$apply --replace-ca"
+    grep 'new access file: deploy (pipeline), worker (viewer)$' "$scratch/out" || fail 'the plan names the pipeline' laptop
     check 'the old CA still serves' <<< 'curl --fail --silent --cacert old-ca.crt https://198.51.100.14:7701/livez'
     give us viewer-worker /etc/worker
     check 'the worker has its files' <<END
-$apply --without http | grep 'new CA'
+$apply --without http | grep 'deploy (pipeline) needs .*/pipeline-deploy.access'
+if quoratectl --config job.toml status 2> said; then exit 1; fi
+grep "If the cluster has a new CA, ask the person with the CA's key" said
+quoratectl login "$ca/pipeline-deploy.access" --config job.toml
+quoratectl --config job.toml verdict list
 test "\$(grep -c BEGIN "$ca/ca.crt")" = 1
 if curl --fail --silent --cacert old-ca.crt https://198.51.100.14:7701/livez; then exit 1; fi
 for machine in 203.0.113.11:quorate 203.0.113.10:quorate-watchdog; do

@@ -8,7 +8,7 @@ use super::{Block, blocks, pages, read, root};
 
 /// Whether this machine has what the test needs. If not, it says so, and fails under `QUORATE_NO_SKIP=1`.
 fn can_run() -> bool {
-    let tools = "named dig tsig-keygen unshare setpriv systemd-analyze ip nsenter mount python3 dpkg-deb jq apt sshd ssh scp curl script nft";
+    let tools = "named dig tsig-keygen unshare setpriv systemd-analyze ip nsenter mount python3 dpkg-deb jq apt sshd ssh scp curl script nft git";
     let script = format!(
         "for tool in {tools}; do command -v $tool > /dev/null || {{ echo \"$tool is missing\"; exit 1; }}; done
          unshare --net --mount --pid --fork true 2>&1 || {{ echo 'namespaces need root'; exit 1; }}"

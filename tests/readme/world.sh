@@ -306,6 +306,11 @@ as_person() {
     case $1 in
         admin) (cd "$clone" && HOME=$scratch/home PATH="$binaries:$PATH" bash -euo pipefail "$2") ;;
         laptop) on laptop env -u XDG_CONFIG_HOME TMPDIR="$layers/tmp" no_proxy='*' bash -euo pipefail "$2" < /dev/null ;;
+        # A job has the laptop's files, but not its context.
+        pipeline)
+            on laptop env XDG_CONFIG_HOME="$layers/laptop/home/runner" no_proxy='*' \
+                QUORATE_ACCESS="$(< "$layers/laptop/home/.config/quorate/prod/pipeline-deploy.access")" bash -euo pipefail "$2" < /dev/null
+            ;;
         # At a terminal, where the person answers yes.
         laptop-asks) echo y | on laptop env -u XDG_CONFIG_HOME NO_COLOR=1 no_proxy='*' script --echo never --quiet --return --command "bash -euo pipefail $2" /dev/null ;;
     esac
@@ -353,7 +358,7 @@ step() {
             if [[ $(< "$file") == \[* ]]; then on laptop sed -i "\$r $file" cluster.toml; else on laptop sed -i "1e cat $file" cluster.toml; fi
             ;;
         trial) trial "$file" || fail "$line" "$place" ;;
-        admin | laptop | laptop-asks)
+        admin | laptop | laptop-asks | pipeline)
             while true; do
                 : > "$scratch/difference"
                 as_person "$place" "$file" > "$scratch/out" 2>&1 && status=0 || status=$?
