@@ -1,6 +1,6 @@
 //! The options with which a command finds a name in DNS.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 
@@ -27,6 +27,14 @@ pub struct Present {
 }
 
 impl LookupOptions {
+    /// The zone's nameservers and mail servers, as far as DNS answers.
+    pub async fn servers_of(&self, zone: &DomainName) -> BTreeSet<DomainName> {
+        match Lookup::at(self.nameserver.clone()).await {
+            Ok(lookup) => lookup.servers_of(zone).await,
+            Err(_) => BTreeSet::new(),
+        }
+    }
+
     pub async fn find(&self, name: &DomainName) -> Result<Present, Failure> {
         let lookup = Lookup::at(self.nameserver.clone()).await;
         let zone = match (&self.zone, &lookup) {

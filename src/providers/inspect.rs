@@ -9,14 +9,18 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
+use tokio::time::timeout;
 
 use super::budget::{Budget, CheckPrice, Plan, cost_finding};
-use super::{Configured, Grade, ProviderError, Providers, Reading, Result};
+use super::{Configured, Grade, ProviderError, Providers, Reading, Result, ZoneListing};
+use crate::zone_listing::CALLS_LIMIT;
 use quorate_rules::{
     DomainName, ProviderName, Record, RegionName, RrSet, RuleOutcome, Service, ServiceName,
     clock_difference,
 };
 
+/// How long the listing of a zone may take: `quoratectl` waits 10 s.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(8);
 const ASK_AGAIN: &str = "ask again; if only this node finds it so, look at its network, else at the provider's status page";
 
 /// The result of one check.
@@ -258,6 +262,24 @@ impl Inspector {
 
     pub async fn read(&self, record: &Record) -> Result<Reading> {
         self.0.read(record).await
+    }
+
+    pub async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        let usage = self.0.budget().and_then(Budget::usage);
+        // A short limit only spaces the calls, and is never used up.
+        let lacks_calls = usage
+            .is_some_and(|usage| !usage.limit.is_short() && (usage.room as usize) < CALLS_LIMIT);
+        if lacks_calls {
+            return Err(ProviderError::transient(
+                "the account's other calls are kept for a failover".to_owned(),
+            ));
+        }
+        let listing = timeout(LISTING_TIMEOUT, self.0.list_zone(zone)).await;
+        listing.unwrap_or_else(|_| {
+            Err(ProviderError::transient(
+                "the provider took too long".to_owned(),
+            ))
+        })
     }
 
     pub async fn check_permissions(&self, record: &Record) -> Vec<Finding> {

@@ -52,6 +52,7 @@ pub mod rfc2136;
 pub mod route53;
 mod scratch;
 mod shared_calls;
+mod zone_listing;
 
 pub use conditional_write::{ConditionalWrite, FenceReading, Reading};
 pub use configured::{Configured, Providers};
@@ -60,6 +61,7 @@ pub use inspect::{Finding, Grant, subject};
 pub use kind::{Kind, Settings};
 pub use provider::{CALL_TIMEOUT, Grade, Provider, Receipt, for_service};
 pub use scratch::{HeldWrite, Scratch};
+pub use zone_listing::ZoneListing;
 
 /// Lists each kind with the types of [`Settings`] that it reads.
 macro_rules! kinds {

@@ -8,8 +8,8 @@ use time::OffsetDateTime;
 
 use super::budget::{Budget, CheckPrice, Prices};
 use super::inspect::{Finding, Grant, subject};
-use super::{ConditionalWrite, Reading, Result};
-use quorate_rules::{ClusterId, Record, RegionName, RrSet, ServiceName};
+use super::{ConditionalWrite, ProviderError, Reading, Result, ZoneListing};
+use quorate_rules::{ClusterId, DomainName, Record, RegionName, RrSet, ServiceName};
 
 /// How long each call to a provider may take, unless configured.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,6 +54,14 @@ pub trait Provider: Send + Sync + fmt::Debug {
 
     /// Writes once. The caller limits the time by dropping the future, which may leave the write indeterminate.
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt>;
+
+    /// The addresses and aliases of a zone. It only reads.
+    async fn list_zone(&self, _: &DomainName) -> Result<ZoneListing> {
+        let kind = self.kind();
+        Err(ProviderError::transient(format!(
+            "the type `{kind}` lists no zones"
+        )))
+    }
 
     /// The budget that pays for its calls; `None` for a server that limits nothing.
     fn budget(&self) -> Option<&Budget> {

@@ -23,6 +23,7 @@ const RACERS: usize = 8;
 pub enum Case {
     Read,
     Absent,
+    List,
     Write,
     MoreAndFewer,
     Divide,
@@ -63,6 +64,7 @@ pub enum Old {
 pub const CASES: &[(&str, Case)] = &[
     ("read", Case::Read),
     ("read: a record that is not there", Case::Absent),
+    ("the zone's list has the record", Case::List),
     ("write, and what was written reads back", Case::Write),
     ("more values, fewer values, never none", Case::MoreAndFewer),
     ("a rollout: 5 %, 50 %, 95 %, all", Case::Divide),
@@ -157,6 +159,7 @@ pub async fn run(case: Case, bench: &Bench<'_>) -> Outcome {
     match case {
         Case::Read => read(bench).await,
         Case::Absent => absent(bench).await,
+        Case::List => list(bench).await,
         Case::Write => write(bench).await,
         Case::MoreAndFewer => more_and_fewer(bench).await,
         Case::Divide => divide(bench).await,
@@ -192,6 +195,20 @@ async fn read(bench: &Bench<'_>) -> Outcome {
             fence: FenceReading::Absent
         }
     );
+    Outcome::Ok
+}
+
+async fn list(bench: &Bench<'_>) -> Outcome {
+    let (provider, record) = (bench.subject.provider(), bench.subject.record());
+    match provider.kind() {
+        "rfc2136" => return Outcome::NotApplicable("the least rights allow no transfer"),
+        "exec" | "webhook" | "other" => return Outcome::NotApplicable("the protocol has no list"),
+        _ if !record.rtype.is_in_dns() => return Outcome::NotApplicable("a pool has no zone"),
+        _ => {}
+    }
+    let listing = provider.list_zone(&record.zone).await.unwrap();
+    let wanted = bench.read().await.rrset.unwrap().values;
+    assert_eq!(listing.names[&record.name][&record.rtype], wanted);
     Outcome::Ok
 }
 

@@ -166,14 +166,21 @@ impl Connection {
 
     /// Sends one message and waits for its answer. After an error the message may or may not have arrived.
     pub async fn ask(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
+        let length = u16::try_from(message.len())
+            .map_err(|_| "the message is longer than DNS allows".to_owned())?;
+        let framed = [&length.to_be_bytes()[..], message].concat();
+        self.exchange(&framed).await
+    }
+
+    /// Waits for a further message of an answer that has several.
+    pub async fn receive(&mut self) -> Result<Vec<u8>, String> {
+        self.exchange(&[]).await
+    }
+
+    async fn exchange(&mut self, framed: &[u8]) -> Result<Vec<u8>, String> {
         let exchange = async {
-            let length = u16::try_from(message.len())
-                .map_err(|_| "the message is longer than DNS allows".to_owned())?;
-            let mut framed = Vec::with_capacity(message.len() + 2);
-            framed.extend_from_slice(&length.to_be_bytes());
-            framed.extend_from_slice(message);
             let broken = |error: std::io::Error| format!("the connection broke: {error}");
-            self.stream.write_all(&framed).await.map_err(broken)?;
+            self.stream.write_all(framed).await.map_err(broken)?;
             let length = self.stream.read_u16().await.map_err(broken)?;
             let mut answer = vec![0; usize::from(length)];
             self.stream.read_exact(&mut answer).await.map_err(broken)?;

@@ -22,12 +22,12 @@ use super::scratch::require_unchanged;
 use super::shared_calls::{Gathering, ZoneCalls};
 use super::{
     ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result,
-    Scratch, subject,
+    Scratch, ZoneListing, subject,
 };
 use api::Api;
 pub use credentials::{Cloud, Identity};
 pub(crate) use kind::KIND;
-use quorate_rules::{Record, RegionName, RrSet, excerpt};
+use quorate_rules::{DomainName, Record, RegionName, RrSet, excerpt};
 use sets::{FENCE_KEY, Found, Set};
 
 /// For how long Azure may still carry out a request after its connection was lost: an assumption.
@@ -113,6 +113,10 @@ impl Provider for Azure {
 
     fn budget(&self) -> Option<&Budget> {
         Some(self.api.client.budget())
+    }
+
+    async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        cloud::zone_listing::azure(&self.api, zone).await
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

@@ -42,7 +42,7 @@ impl SetKey {
     }
 
     /// The type may end a path, as in `Microsoft.Network/dnszones/A`.
-    fn of(set: &Value) -> Option<Self> {
+    pub(super) fn of(set: &Value) -> Option<Self> {
         Some(Self {
             name: set["name"].as_str()?.to_ascii_lowercase(),
             rtype: set["type"]

@@ -3,6 +3,7 @@
 mod client;
 mod listing;
 mod tokens;
+pub(crate) mod zone_listing;
 
 use std::collections::BTreeSet;
 

@@ -10,7 +10,7 @@ use quorate_rules::{DomainName, Record};
 /// The most records of one name and type that are read: more than any RRset that fails over has.
 const ENTRIES_LIMIT: usize = 100;
 /// The most entries in one answer. A zone with more is read name by name.
-const PAGE: &str = "2000";
+pub(super) const PAGE: &str = "2000";
 
 impl Cloudflare {
     /// Reads each record and its fence. All are in one zone.

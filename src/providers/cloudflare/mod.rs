@@ -31,6 +31,7 @@ mod listing;
 mod permissions;
 pub mod pools;
 mod scratch;
+mod zone_listing;
 mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +48,7 @@ use super::http::{BaseUrl, CallKind};
 use super::shared_calls::{Gathering, ZoneCalls};
 use super::{
     ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
-    Scratch,
+    Scratch, ZoneListing,
 };
 use crate::budget::{Budget, CheckPrice, Price, Prices};
 use client::{CallError, Client};
@@ -270,6 +271,10 @@ impl Provider for Cloudflare {
         // Cloudflare answers a CNAME at the apex with its target's addresses, whatever its settings say.
         let is_flattened = record.rtype == RecordType::Cname && record.name == record.zone;
         !is_flattened && !self.notes().hidden.contains(record)
+    }
+
+    async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        self.list_names(zone).await
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

@@ -22,7 +22,8 @@ use super::http::BaseUrl;
 use super::scratch::require_unchanged;
 use super::shared_calls::{Gathering, ZoneCalls, in_batches};
 use super::{
-    ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result, Scratch,
+    ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result,
+    Scratch, ZoneListing,
 };
 use api::Api;
 pub use credentials::{Credentials, FileError};
@@ -101,6 +102,10 @@ impl Provider for Google {
 
     fn budget(&self) -> Option<&Budget> {
         Some(self.api.client.budget())
+    }
+
+    async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        cloud::zone_listing::google(&self.api, zone).await
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

@@ -23,13 +23,14 @@ use super::http::BaseUrl;
 use super::scratch::require_unchanged;
 use super::shared_calls::{Gathering, ZoneCalls};
 use super::{
-    ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result, Scratch,
+    ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result,
+    Scratch, ZoneListing,
 };
 use actions::Actions;
 use api::Api;
 pub(crate) use kind::KIND;
 use quorate_base::secret::Secret;
-use quorate_rules::{Record, RegionName, RrSet};
+use quorate_rules::{DomainName, Record, RegionName, RrSet};
 use sets::Set;
 
 /// For how long Hetzner may still carry out a request after its connection was lost: an assumption.
@@ -156,6 +157,10 @@ impl Provider for Hetzner {
 
     fn budget(&self) -> Option<&Budget> {
         Some(self.api.client.budget())
+    }
+
+    async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        cloud::zone_listing::hetzner(&self.api, zone).await
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

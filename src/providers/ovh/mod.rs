@@ -18,6 +18,7 @@ pub(crate) mod records;
 mod scratch;
 mod scratch_edit;
 mod staged;
+mod zone_listing;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -33,7 +34,7 @@ use super::http::{self, BaseUrl};
 use super::shared_calls::{Gathering, ZoneCalls};
 use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
-    Receipt, Result, Scratch,
+    Receipt, Result, Scratch, ZoneListing,
 };
 use crate::budget::{Budget, CheckPrice, Price, Prices};
 use client::{CallError, Client, Credentials};
@@ -328,6 +329,10 @@ impl Provider for Ovh {
 
     fn fence_place(&self, record: &Record) -> String {
         load_balancer::fence_place(record).unwrap_or_else(|| record.fence_place())
+    }
+
+    async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        self.list_names(zone).await
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

@@ -90,10 +90,20 @@ impl Ovh {
         let [first, _, ..] = records else {
             return Ok(None);
         };
-        let path = format!("/domain/zone/{}/record", first.zone);
+        self.all_entries(&first.zone, records.len() * CALLS_BY_NAME as usize)
+            .await
+    }
+
+    /// `None` if that takes more than `calls`, or if OVH does not answer several ids as expected.
+    pub(super) async fn all_entries(
+        &self,
+        zone: &DomainName,
+        calls: usize,
+    ) -> Result<Option<Vec<Entry>>> {
+        let path = format!("/domain/zone/{zone}/record");
         let listed = self.get::<Vec<u64>>(&path, &[]).await;
         let ids = listed.map_err(|error| error.into_provider_error(CallKind::Read))?;
-        if ids.len().div_ceil(IDS_PER_CALL) > records.len() * CALLS_BY_NAME as usize {
+        if ids.len().div_ceil(IDS_PER_CALL) > calls {
             return Ok(None);
         }
 

@@ -14,6 +14,7 @@
 mod kind;
 mod permissions;
 mod scratch;
+mod zone_listing;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -28,7 +29,7 @@ use super::http::{self, Answer, BaseUrl, CallKind, Meter};
 use super::json::{self, Malformed};
 use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
-    Receipt, Result, Scratch,
+    Receipt, Result, Scratch, ZoneListing,
 };
 pub(crate) use kind::KIND;
 pub use permissions::policy;
@@ -174,11 +175,7 @@ impl PowerDns {
         let answer = self
             .send(&call, self.config.base_url.join(&path, &query), None)
             .await?;
-        found(&answer.body, name, rtype).map_err(|error| {
-            ProviderError::transient(format!(
-                "{call}: the answer is not what PowerDNS documents: {error}"
-            ))
-        })
+        found(&answer.body, name, rtype).map_err(|error| undocumented(&call, &error))
     }
 
     /// The record and its fence of one moment: the fence is read before and after the record.
@@ -237,6 +234,12 @@ impl PowerDns {
         }
         Ok(answer)
     }
+}
+
+fn undocumented(call: &str, error: &Malformed) -> ProviderError {
+    ProviderError::transient(format!(
+        "{call}: the answer is not what PowerDNS documents: {error}"
+    ))
 }
 
 /// Finds one RRset in the answer.
@@ -364,6 +367,10 @@ impl Provider for PowerDns {
 
     fn longest_request(&self) -> Duration {
         LONGEST_REQUEST
+    }
+
+    async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        self.list_names(zone).await
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

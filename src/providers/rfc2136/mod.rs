@@ -17,6 +17,7 @@ mod kind;
 mod permissions;
 mod scratch;
 mod spare;
+mod zone_listing;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,13 +40,13 @@ use super::budget::CheckPrice;
 use super::shared_calls::ZoneCalls;
 use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
-    Receipt, Result, Scratch,
+    Receipt, Result, Scratch, ZoneListing,
 };
 use quorate_base::dns::tsig::{Algorithm, Key, KeyError, Reply};
 use quorate_base::dns::wildcard;
 use quorate_base::dns::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
 use quorate_base::secret::Secret;
-use quorate_rules::{Record, RecordType, RrSet, clock_difference};
+use quorate_rules::{DomainName, Record, RecordType, RrSet, clock_difference};
 
 /// How many connections wait for their first answer at once. BIND's queue has room for ten new ones. The kernel drops any more
 /// and tries again after a second, which is long when many services leave a region.
@@ -61,7 +62,7 @@ pub struct Rfc2136Config {
     /// The zone's primary server, for updates and reads.
     pub server: ServerAddress,
     /// The key's name, as the server knows it.
-    pub key_name: quorate_rules::DomainName,
+    pub key_name: DomainName,
     pub algorithm: Algorithm,
     /// The key's secret in base64.
     pub secret: Secret,
@@ -465,6 +466,10 @@ impl Provider for Rfc2136 {
 
     fn longest_request(&self) -> Duration {
         self.timeout
+    }
+
+    async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        self.list_names(zone).await
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

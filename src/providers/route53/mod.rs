@@ -35,6 +35,7 @@ mod permissions;
 pub(crate) mod protections;
 mod scratch;
 mod values;
+mod zone_listing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -52,7 +53,7 @@ use super::http::CallKind;
 use super::shared_calls::{Gathering, SharedCalls, ZoneCalls};
 use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
-    Receipt, Result, Scratch,
+    Receipt, Result, Scratch, ZoneListing,
 };
 use crate::budget::{Budget, CheckPrice, Price, Prices};
 use batch::{Changes, SentBatch, SetName, Sets};
@@ -455,6 +456,10 @@ impl Provider for Route53 {
     /// With a set identifier, the operator manages the weights.
     fn supports_weights(&self, record: &Record) -> bool {
         record.rtype.is_in_dns() && self.config.set_identifier.is_none()
+    }
+
+    async fn list_zone(&self, zone: &DomainName) -> Result<ZoneListing> {
+        Box::pin(self.list_names(zone)).await
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

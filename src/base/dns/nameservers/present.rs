@@ -1,8 +1,8 @@
 //! What DNS answers for a name today, and in which zone it is. It needs no credentials.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use hickory_proto::rr::RecordType as WireType;
+use hickory_proto::rr::{RData, RecordType as WireType};
 use tokio::time::Instant;
 
 use super::{
@@ -64,6 +64,23 @@ impl Lookup {
             }
         }
         Ok(records)
+    }
+
+    /// The zone's nameservers and mail servers, as far as DNS answers.
+    pub async fn servers_of(&self, zone: &DomainName) -> BTreeSet<DomainName> {
+        let mut hosts = BTreeSet::new();
+        for rtype in [WireType::NS, WireType::MX] {
+            let Ok(LookupResult::Records { data, .. }) = self.ask(zone, rtype).await else {
+                continue;
+            };
+            let names = data.iter().filter_map(|data| match data {
+                RData::NS(server) => Some(&server.0),
+                RData::MX(server) => Some(&server.exchange),
+                _ => None,
+            });
+            hosts.extend(names.filter_map(|name| name.to_ascii().parse::<DomainName>().ok()));
+        }
+        hosts
     }
 
     /// A resolver counts the TTL down, and may know old values.
