@@ -18,6 +18,7 @@ use quorate_leader::{
 use quorate_proto::errors::Violation;
 use quorate_proto::raft::EndpointChecks;
 use quorate_proto::v1::{self, ReadInfo};
+use quorate_providers::inspect;
 use quorate_rules::{
     Action, Actor, EndpointId, Holder, LogTime, MembershipChange, NodeId, Position, ProviderName,
     Record, Response, RrSet, Service, ServiceName,
@@ -237,6 +238,11 @@ pub trait Inspector: Send + Sync {
     /// [`inspect::INSPECTION_TIMEOUT`](quorate_inspect::INSPECTION_TIMEOUT), or when the receiver is dropped.
     fn inspect(&self, _: InspectionRequest, _: mpsc::Sender<NodeAnswer>) -> BoxFuture<'_, ()> {
         Box::pin(async move {})
+    }
+
+    /// A provider of this node, which can only be read.
+    fn provider(&self, _: &ProviderName) -> Option<inspect::Inspector> {
+        None
     }
 
     /// Makes the checks of a set-up from this node.

@@ -33,6 +33,8 @@ mod status;
 mod switch;
 mod verdict;
 
+pub use service::sources;
+
 use std::{ffi::OsString, io::Write, path::PathBuf};
 
 use clap::{Args, CommandFactory, Parser, Subcommand};

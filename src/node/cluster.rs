@@ -291,6 +291,10 @@ impl Inspector for Node {
         Box::pin(self.inspect_everywhere(inspection, to))
     }
 
+    fn provider(&self, name: &ProviderName) -> Option<quorate_providers::inspect::Inspector> {
+        self.inspect_context.providers.get(name)
+    }
+
     fn setup_checker(&self) -> Option<&Checker> {
         Some(&self.setup_checker)
     }

@@ -7,6 +7,7 @@ pub mod defaults;
 pub mod difference;
 mod policy;
 pub mod schema;
+pub mod shared;
 pub mod starter;
 pub mod validate;
 
@@ -23,6 +24,10 @@ use quorate_base::problem::{Path, Problem, Warning};
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::settings::{Document, Table, Value};
 use quorate_rules::{Bounds, Number, Policy, RecordConflict, Region, Scalar, Service};
+
+/// How many bytes all files of a cluster may have together. A snapshot must hold them with their earlier versions, and one answer must
+/// list them.
+pub const FILES_LIMIT: usize = 32 << 20;
 
 /// Reads a service file. Also returns warnings.
 pub fn parse(text: &str) -> Result<(Service, Vec<Diagnostic>), Problems> {

@@ -12,6 +12,9 @@ use quorate_rules::{DomainName, ProviderName, RecordType, RecordValue, RegionNam
 /// prints the same.
 pub const LARAVEL_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// A probe's timeout must be shorter than its interval.
+pub const LARAVEL_INTERVAL: Duration = Duration::from_secs(5);
+
 /// The values of one region.
 pub type Values = BTreeMap<RecordType, BTreeSet<RecordValue>>;
 
@@ -60,6 +63,11 @@ pub fn value_for(host: &str) -> Option<(RecordType, RecordValue)> {
     types
         .iter()
         .find_map(|rtype| Some((*rtype, RecordValue::parse(*rtype, host).ok()?)))
+}
+
+/// The host that a request for this name asks for. No request can name a wildcard.
+pub fn host_for(name: &DomainName) -> String {
+    name.as_str().replacen('*', "www", 1)
 }
 
 /// The first label of the name that a service can be called after.
@@ -143,7 +151,7 @@ impl fmt::Display for Starter {
                     writeln!(
                         f,
                         "interval = \"{}s\"\ntimeout = \"{timeout}s\"",
-                        timeout + 1
+                        LARAVEL_INTERVAL.as_secs()
                     )?;
                     writeln!(f, "json = {{ \"/status\" = \"UP\" }}")?;
                 }

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, bail};
 use toml::{Table, Value};
 
 use super::error;
 use quorate_base::url::{self, Url};
 use quorate_cli::local_probes::{LocalProbes, service_of};
-use quorate_client::files::read_text;
+use quorate_cli::sources;
 use quorate_probe::access::ProbeAccess;
 use quorate_rules::{DomainName, RecordType, RecordValue, Service};
 use quorate_service_file as service_file;
@@ -38,13 +38,17 @@ impl Subject {
                 bail!("a failover needs two regions: give the standby's URL too, as in `{EXAMPLE}`")
             }
             [file] => {
-                ensure!(
-                    name.is_none(),
-                    "--name is for URLs: a service file has its own names"
-                );
-                let text = read_text(Path::new(file)).map_err(|failure| error(&failure))?;
-                service_file::parse(&text).map_err(|problems| problems.in_file(file))?;
-                Self::observing(&text)
+                let is_chosen = name.as_ref().map(|name| {
+                    move |service: &Service| {
+                        service.records.iter().any(|record| record.name == *name)
+                    }
+                });
+                let source =
+                    sources::read_one(Path::new(file), "--name and its domain name", is_chosen);
+                let source = source.map_err(|failure| error(&failure))?;
+                service_file::parse(&source.text)
+                    .map_err(|problems| problems.in_file(&source.file))?;
+                Self::observing(&source.text)
             }
             urls => {
                 let starter = from_urls(urls, name).await?;

@@ -31,6 +31,10 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 pub const SITES: [&str; 3] = ["oslo", "paris", "rome"];
+/// No node has this provider.
+pub const UNKNOWN_PROVIDER: &str = "unknown";
+/// The nodes lose this provider when they have been asked for it once, as between a preview and its change.
+pub const VANISHING_PROVIDER: &str = "vanishing";
 /// 2026-11-23 12:00:00 UTC.
 pub const WALL: u64 = 1_795_435_200_000;
 
@@ -69,6 +73,9 @@ pub struct Fake {
     pub own_checks: Mutex<BTreeMap<EndpointId, bool>>,
     /// These nodes reach no provider and no region, for this reason.
     pub unreachable: Mutex<Option<(Vec<NodeId>, String)>>,
+    /// Why new probes fail at the nodes that reach them.
+    pub probe_failure: Mutex<Option<String>>,
+    has_vanishing_provider: AtomicBool,
     /// What the other nodes read of a new record, or why they cannot.
     pub new_record: Mutex<Result<NewRecord, String>>,
     pub now: Mutex<u64>,
@@ -112,6 +119,8 @@ impl Fake {
             has_expiring_certificate: AtomicBool::new(true),
             own_checks: Mutex::default(),
             unreachable: Mutex::default(),
+            probe_failure: Mutex::default(),
+            has_vanishing_provider: AtomicBool::new(true),
             new_record: Mutex::new(Ok(NewRecord {
                 has_unchecked_rights: false,
                 answer: None,
@@ -311,7 +320,9 @@ impl Fake {
                 .map_or_else(|| self.new_record.lock().unwrap().clone(), Err);
             let probe = |probe| ProbeResult {
                 probe,
-                failure: failure.clone(),
+                failure: failure
+                    .clone()
+                    .or(self.probe_failure.lock().unwrap().clone()),
                 took: Duration::from_millis(12),
                 slowness: None,
                 is_unknown: false,
@@ -504,6 +515,14 @@ impl Membership for Fake {
 }
 
 impl ProviderCatalog for Fake {
+    fn has_provider(&self, name: &quorate::rules::ProviderName) -> bool {
+        match name.as_str() {
+            UNKNOWN_PROVIDER => false,
+            VANISHING_PROVIDER => self.has_vanishing_provider.swap(false, Ordering::Relaxed),
+            _ => true,
+        }
+    }
+
     fn allows_batches(&self, _: &quorate::rules::Service) -> bool {
         !self.is_metered.load(Ordering::Relaxed)
     }

@@ -17,13 +17,13 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
 
+use crate::cli::fake::VANISHING_PROVIDER;
 use crate::cli::{Said, World};
 use crate::page::fleet;
 
 const FILES: usize = 40;
 const RISE: &str = "\n[policy]\nrise = 5\n";
 const SHORT_LEASE: &str = "\n[policy]\nlease = '5s'\n";
-const OTHERS_PRACTICE: &str = "\n[policy]\npractice = { window = 'Sun 04:00-04:30', by = 'bob' }\n";
 
 /// Applies a directory of new services. Also returns how many connections that took.
 async fn apply(world: &World, file: impl Fn(usize) -> String) -> (Said, usize) {
@@ -106,14 +106,22 @@ async fn a_warning_of_many_files_comes_once() {
 async fn no_file_is_applied_after_a_refusal() {
     for refused in [0, 1, 26, FILES - 1] {
         let world = World::new().await;
-        let file = |i| fleet::file(i) + if i == refused { OTHERS_PRACTICE } else { "" };
+        let provider = |i| {
+            if i == refused {
+                VANISHING_PROVIDER
+            } else {
+                "main"
+            }
+        };
+        let file = |i| fleet::file(i).replace("\"main\"", &format!("\"{}\"", provider(i)));
         let (said, _) = apply(&world, file).await;
         assert_created(&world, &said, 0..refused);
         let left = format!("{} of 40 files left\n", FILES - refused);
         assert!(said.out.ends_with(&left), "{}", said.out);
-        assert!(said.out.contains("you cannot apply it"), "{}", said.out);
         assert!(!said.err.contains("may be applied"), "{}", said.err);
-        said.complains(&format!("{refused:02}.toml: policy.practice.by"));
+        said.complains(&format!(
+            "{refused:02}.toml: no node that answers has the provider"
+        ));
     }
 }
 

@@ -131,7 +131,12 @@ async fn the_node_refuses_a_file_that_nobody_confirmed() {
 
     // Nothing lets a provider in that no node has.
     let unknown = named("second").replace("'main'", "'mian'");
-    let preview = client.preview(&unknown).await;
+    let request = v1::PreviewServiceRequest {
+        toml: unknown.clone(),
+        ..Default::default()
+    };
+    refused(client.0.preview_service(request).await, "UNKNOWN_PROVIDER");
+    let preview = client.preview(&named("second")).await;
     for confirmed in ["", &preview.effect, &preview.confirmation] {
         let records = refused(client.apply(&unknown, confirmed).await, "UNKNOWN_PROVIDER");
         assert_eq!(records, ["second.example.test A at mian"]);
@@ -262,8 +267,7 @@ async fn files_that_follow_in_one_call_pass_the_same_checks() {
     assert!(risks(ungranted)[0].starts_with("no node can write ungranted."));
 
     let thief = named("b").replacen("name = 'b'", "name = 'thief'", 1);
-    let unknown = named("d").replace("'main'", "'mian'");
-    for (bad, is_confirmed) in [(thief, true), (unknown, true), (named("d"), false)] {
+    for (bad, is_confirmed) in [(thief, true), (named("d"), false)] {
         let mut following = vec![];
         for toml in [named("b"), bad.clone(), named("e")] {
             let mut confirmed = client.preview(&toml).await.confirmation;

@@ -185,10 +185,20 @@ async fn large_files_stop_at_their_limit_and_are_pruned_together() {
             .unwrap()
             .len()
     };
-    assert_eq!(count(), (32 << 20) / file("s000", 240).len());
+    assert_eq!(count(), 0);
+    let remove = |i: usize| fs::remove_file(format!("{}/s{i:03}.toml", stage.directory)).unwrap();
+    let fitting = (32 << 20) / file("s000", 240).len();
+    (fitting..150).for_each(remove);
+    apply(&[]).ok();
+    assert_eq!(count(), fitting);
+
+    // The node itself refuses a single file.
+    stage.write("s149", &file("s149", 240));
+    assert!(apply(&[]).stderr.contains("may have 32 MiB"));
+    remove(149);
     assert_eq!(stage.applied("s007"), file("s007", 240));
 
-    (1..150).for_each(|i| fs::remove_file(format!("{}/s{i:03}.toml", stage.directory)).unwrap());
+    (1..fitting).for_each(remove);
     let changed = file("s000", 240).replace("fall = 2", "fall = 3");
     stage.write("s000", &changed);
     apply(&["--prune"]).ok();

@@ -39,7 +39,7 @@ fn violations(error: &Value) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "tier: changed"]
 async fn wrong_input_is_refused_whole_and_changes_nothing() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+    let Some(server) = DnsServer::bind(ZONE, &["app", "shop"]) else {
         return;
     };
     let regions = Regions::start().await;
@@ -81,26 +81,18 @@ async fn wrong_input_is_refused_whole_and_changes_nothing() {
             "{why}: {violations:?}"
         );
     }
+    let unknown = edited("provider = 'main'", "provider = 'other'");
+    assert_eq!(
+        apply(&cluster, &unknown, &[]).refused(3)["reason"],
+        "UNKNOWN_PROVIDER"
+    );
     // Valid text with records that nobody can read needs a confirmation.
-    let cases = [
-        (
-            "provider = 'main'",
-            "provider = 'other'",
-            "has no provider `other` (it has: main)",
-        ),
-        (
-            "zone = 'example.test'",
-            "zone = 'example.net'",
-            "example.net",
-        ),
-    ];
-    for (from, to, why) in cases {
-        let answer = apply(&cluster, &edited(from, to), &[]);
-        assert!(
-            answer.exit == 3 && answer.json["changes"].to_string().contains(why),
-            "{why}: {answer:?}"
-        );
-    }
+    let unserved = edited("zone = 'example.test'", "zone = 'example.net'");
+    let answer = apply(&cluster, &unserved, &[]);
+    assert!(
+        answer.exit == 3 && answer.json["changes"].to_string().contains("example.net"),
+        "{answer:?}"
+    );
     assert_eq!(snapshot(&cluster, &server), before);
 
     dry_runs(&cluster, &good);

@@ -36,6 +36,7 @@ mod leases;
 mod limits;
 mod live_traffic;
 mod log_names;
+mod many_names;
 mod mass_failover;
 mod members;
 mod monitoring;

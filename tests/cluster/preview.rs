@@ -167,12 +167,8 @@ async fn a_mistake_in_a_file_moves_no_traffic() {
         "record",
         &["belongs to cluster `old`", "remove the TXT"],
     );
-    needs_yes(
-        &cluster,
-        &new.replace("'main'", "'mian'"),
-        "record",
-        &["no node can read", "no provider `mian`"],
-    );
+    let unknown = apply(&cluster, &new.replace("'main'", "'mian'"), &["--dry-run"]).refused(3);
+    assert_eq!(unknown["reason"], "UNKNOWN_PROVIDER");
     let forbidden = good.replace("name = 'app'", "name = 'forbidden'");
     needs_yes(
         &cluster,

@@ -94,9 +94,15 @@ impl AdminService for Admin {
                 answer
             }
             None => {
-                let previews =
-                    self.operations
-                        .preview_files(&caller, request.toml, request.following);
+                let without = parse::names("without", &request.without)?
+                    .into_iter()
+                    .collect();
+                let previews = self.operations.preview_files(
+                    &caller,
+                    request.toml,
+                    request.following,
+                    without,
+                );
                 answers::file_previews(previews.await?)
             }
         };
@@ -474,6 +480,17 @@ impl AdminService for Admin {
         providers::list(self.cluster.clone())
             .await
             .map(Response::new)
+    }
+
+    async fn list_zone(
+        &self,
+        request: Request<v1::ListZoneRequest>,
+    ) -> Reply<v1::ListZoneResponse> {
+        let (caller, request) = split_caller(request)?;
+        let provider = parse::name("provider", &request.provider)?;
+        let zone = parse::name("zone", &request.zone)?;
+        let listing = self.operations.list_zone(&caller, provider, zone).await?;
+        Ok(Response::new(answers::zone_listing(listing)))
     }
 
     type CheckProvidersStream = Messages<v1::CheckProvidersResponse>;

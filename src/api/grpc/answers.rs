@@ -13,6 +13,7 @@ use crate::operations::services::{
 };
 use quorate_inspect::drill::DrillFinding;
 use quorate_proto::v1::{self, drill_response::Message};
+use quorate_providers::ZoneListing;
 use quorate_rules::{ServiceName, millis};
 use quorate_telling::ComingMove;
 
@@ -71,7 +72,20 @@ fn file_preview(preview: FilePreview) -> v1::PreviewServiceResponse {
         allows_batches: preview.allows_batches,
         failover_time: preview.failover_time.map(failover_time),
         following: vec![],
+        unprotected: preview.unprotected,
     }
+}
+
+pub(super) fn zone_listing(listing: ZoneListing) -> v1::ListZoneResponse {
+    let mut records = vec![];
+    for (name, types) in &listing.names {
+        records.extend(types.iter().map(|(rtype, values)| v1::ZoneRecord {
+            name: name.to_string(),
+            r#type: rtype.to_string(),
+            values: values.iter().map(ToString::to_string).collect(),
+        }));
+    }
+    v1::ListZoneResponse { records }
 }
 
 pub(super) fn removal_preview(preview: RemovalPreview) -> v1::PreviewServiceResponse {

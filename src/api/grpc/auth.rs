@@ -65,9 +65,10 @@ pub fn access(path: &str) -> Option<Access> {
             "quorate.v1.AdminService",
             "StartRollout" | "PauseRollout" | "AbortSwitch" | "Drill" | "Freeze" | "Unfreeze",
         ) => Permission::Deploy.roles(),
-        ("quorate.v1.AdminService", "PreviewService" | "ApplyService" | "RemoveService") => {
-            Permission::ChangeServices.roles()
-        }
+        (
+            "quorate.v1.AdminService",
+            "PreviewService" | "ApplyService" | "RemoveService" | "ListZone",
+        ) => Permission::ChangeServices.roles(),
         (
             "quorate.v1.AdminService",
             "InitCluster" | "AddMember" | "PromoteMember" | "RemoveMember" | "ReplaceMember"

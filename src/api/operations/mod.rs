@@ -35,6 +35,7 @@ pub mod services;
 pub mod switch;
 mod version;
 mod watchdogs;
+mod zone_listing;
 
 pub use caller::{Caller, Permission};
 pub use context::{Change, Operations};

@@ -14,9 +14,9 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
+use crate::sources;
 use quorate_base::url::{self, Url};
 use quorate_client::failure::{Exit, Failure, usage};
-use quorate_client::files::read_text;
 use quorate_client::output::Screen;
 use quorate_rules::{
     Check, DomainName, RecordType, RecordValue, Region, RegionName, Service, ServiceName, Target,
@@ -58,6 +58,9 @@ enum Format {
 pub struct Arguments {
     /// The service file, with mode = "answer"; `-` reads stdin
     file: PathBuf,
+    /// The service, if the file has several
+    #[arg(long, value_name = "NAME")]
+    service: Option<ServiceName>,
     /// `route53` prints Terraform, `powerdns` lines of a zone file
     #[arg(long = "for", value_name = "PROVIDER", hide_possible_values = true)]
     format: Format,
@@ -112,8 +115,11 @@ enum OwnCheck {
 }
 
 pub fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+    let wanted = arguments.service.as_ref();
+    let is_chosen = wanted.map(|name| move |service: &Service| service.name == *name);
+    let source = sources::read_one(&arguments.file, "--service", is_chosen)?;
     let file = arguments.file.display().to_string();
-    let (service, _) = service_file::parse(&read_text(&arguments.file)?).map_err(|_| {
+    let (service, _) = service_file::parse(&source.text).map_err(|_| {
         Failure::new(Exit::Invalid, format!("{file} is not a valid service file")).hint(format!(
             "`quoratectl service check {file}` lists its problems"
         ))

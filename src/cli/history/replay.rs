@@ -10,6 +10,7 @@ use serde::Deserialize;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{Bounds, export, moment};
+use crate::sources;
 use quorate_base::problem;
 use quorate_base::settings::Document;
 use quorate_base::settings::diagnostic::Diagnostic;
@@ -35,7 +36,7 @@ pub struct Arguments {
     /// A service file, or one with only [policy]; may be given more than once [default: the recorded policy]
     #[arg(long = "policy", value_name = "FILE")]
     policies: Vec<PathBuf>,
-    /// The services that a file with only [policy] is for [default: all]
+    /// The services that a shared file, or one with only [policy], is for [default: all]
     #[arg(long = "service", value_name = "NAME")]
     services: Vec<ServiceName>,
     #[command(flatten)]
@@ -59,12 +60,15 @@ pub async fn run(
     connection: connect::Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let read_policy = |path: &PathBuf| Ok((path.display().to_string(), read_text(path)?));
-    let files = arguments
-        .policies
-        .iter()
-        .map(read_policy)
-        .collect::<Result<Vec<_>, Failure>>()?;
+    let is_wanted = |source: &sources::Source| {
+        let wanted = &arguments.services;
+        let service = source.shared_service();
+        wanted.is_empty() || service.is_none_or(|service| wanted.contains(&service.name))
+    };
+    let files = sources::read(&arguments.policies)?
+        .into_iter()
+        .filter(is_wanted);
+    let files = files.map(|source| (source.file, source.text)).collect();
     let outages = arguments.outages.as_deref().map(outages).transpose()?;
     let options = Options {
         candidates: CandidatePolicies::new(files, arguments.services),

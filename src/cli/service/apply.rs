@@ -11,6 +11,8 @@ use tokio::time::{Instant, sleep};
 
 use super::batches::{self, Queue};
 use super::conflicts::Conflicts;
+use super::handover::{Successor, in_order_of_handover};
+use super::limits::{self, Step};
 use super::present::Present;
 use super::preview::{self, ask};
 use super::removal::Removal;
@@ -20,7 +22,8 @@ use crate::verdict::active_verdict;
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::consequences;
 use quorate_client::failure::{Exit, Failure, usage};
-use quorate_client::output::{Output, Screen, printable};
+use quorate_client::output::{Output, Screen, printable, some_of};
+use quorate_proto::errors::Violation;
 use quorate_proto::v1::{self, ApplyResult, PreviewServiceResponse, ServiceChange};
 use quorate_rules::{Record, Service};
 use quorate_service_file as service_file;
@@ -43,7 +46,7 @@ pub struct Arguments {
     /// Also remove the services that have no file in the directory
     #[arg(long)]
     prune: bool,
-    /// Show what changes, and change nothing
+    /// Change nothing. Fails if the real run would be refused, or would leave a changed service not protected
     #[arg(long)]
     dry_run: bool,
     /// With --dry-run: exit code 13 if anything would change
@@ -62,52 +65,6 @@ struct Applied {
     #[serde(flatten)]
     preview: PreviewServiceResponse,
     settings: Vec<SettingChange>,
-}
-
-/// A file that has a record of another service. The cluster can preview it only once that service has lost the record.
-#[derive(Serialize)]
-struct Successor {
-    file: String,
-    service: String,
-    applied: bool,
-    /// The services that are pruned, as after a new name.
-    replaces: Vec<String>,
-    /// The services that stay, and whose new files lack the record.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    takes_from: Vec<String>,
-}
-
-impl Successor {
-    fn predecessors(&self) -> String {
-        [&self.replaces[..], &self.takes_from]
-            .concat()
-            .join(" and ")
-    }
-}
-
-/// Puts each file after those that give it a record.
-fn in_order_of_handover(
-    mut waiting: Vec<(&Source, Successor)>,
-) -> Result<Vec<(&Source, Successor)>, Failure> {
-    let mut ordered = vec![];
-    while !waiting.is_empty() {
-        let names: Vec<_> = waiting
-            .iter()
-            .map(|(_, file)| file.service.clone())
-            .collect();
-        let is_free = |file: &Successor| !file.takes_from.iter().any(|giver| names.contains(giver));
-        ordered.extend(waiting.extract_if(.., |(_, file)| is_free(file)));
-        if waiting.len() == names.len() {
-            let why = format!(
-                "nothing was changed: {} wait for each other's records",
-                names.join(" and ")
-            );
-            return Err(
-                Failure::new(Exit::Refused, why).hint("move one record in each run of the command")
-            );
-        }
-    }
-    Ok(ordered)
 }
 
 /// All that the command would do.
@@ -162,7 +119,7 @@ impl Change<'_> {
         match &self.answer {
             Some(answer) => answer.result() == ApplyResult::Unspecified,
             // A pipeline applies its directory at every commit, and must not fill the audit log with files that did not change.
-            None => !(self.source.is_found && self.file.preview.result() == ApplyResult::Unchanged),
+            None => self.source.is_named() || self.file.preview.result() != ApplyResult::Unchanged,
         }
     }
 }
@@ -181,8 +138,29 @@ struct Run<'a> {
     arguments: Arguments,
     session: &'a Session,
     present: Present,
-    /// Whether there are too many files to show each.
-    is_brief: bool,
+    /// The services that lose their files.
+    pruned: Vec<String>,
+    brevity: Brevity,
+}
+
+/// Of what there are too many to show each.
+#[derive(Clone, Copy)]
+struct Brevity {
+    of_files: bool,
+    of_removals: bool,
+}
+
+impl Brevity {
+    fn new(files: usize, removals: usize) -> Self {
+        Self {
+            of_files: files > SHOWN_IN_FULL,
+            of_removals: removals > SHOWN_IN_FULL,
+        }
+    }
+
+    fn of_results(self) -> bool {
+        self.of_files || self.of_removals
+    }
 }
 
 pub(super) async fn run(
@@ -191,11 +169,7 @@ pub(super) async fn run(
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     // All files are read first, so that a mistyped name does not leave half of them applied.
-    let places = sources::places(&arguments.files)?;
-    let sources: Vec<_> = places
-        .iter()
-        .map(sources::Place::read)
-        .collect::<Result<_, _>>()?;
+    let sources = sources::read(&arguments.files)?;
     if arguments.prune && !sources.iter().any(|source| source.is_found) {
         return Err(
             usage("--prune needs a directory, with the files of all services that stay")
@@ -205,9 +179,16 @@ pub(super) async fn run(
     let services = read_services(&sources, arguments.prune)?;
     let (sources, services) = last_of_each_service(sources, services);
     let session = &session.keeping_connection();
+    let present = Present::read(session, arguments.prune).await?;
+    let pruned = if arguments.prune {
+        without_file(&present, &services)
+    } else {
+        vec![]
+    };
     let run = Run {
-        present: Present::read(session, arguments.prune).await?,
-        is_brief: sources.len() > SHOWN_IN_FULL,
+        brevity: Brevity::new(sources.len(), pruned.len()),
+        present,
+        pruned,
         arguments,
         session,
     };
@@ -216,6 +197,7 @@ pub(super) async fn run(
     for removal in &plan.removals {
         run.present.require_no_watchdog(&removal.service)?;
     }
+    limits::require_room(&run.present, &plan.steps())?;
     let must_confirm = plan.files.iter().any(|(_, file)| run.must_confirm(file))
         || !plan.removals.is_empty() && !run.arguments.yes;
     if run.arguments.dry_run || must_confirm {
@@ -231,6 +213,7 @@ pub(super) async fn run(
                 plan.counts(&run.present)
             )?;
         }
+        plan.require_protection()?;
         let is_wanted = run.arguments.exit_code && plan.changes_anything();
         return Ok(if is_wanted { Exit::Differs } else { Exit::Done });
     }
@@ -244,7 +227,7 @@ pub(super) async fn run(
     }
     let files = plan.files.len() + plan.successors.len();
     let mut done = Done {
-        is_brief: run.is_brief || plan.removals.len() > SHOWN_IN_FULL,
+        is_brief: run.brevity.of_results(),
         ..Done::default()
     };
     let outcome = run.carry_out(plan, &mut done, screen).await;
@@ -283,6 +266,19 @@ fn read_services(sources: &[Source], needs_all: bool) -> Result<Vec<Option<Servi
         Ok(Some(service))
     };
     sources.iter().map(read).collect()
+}
+
+/// The cluster's services that are not among these.
+fn without_file(present: &Present, services: &[Option<Service>]) -> Vec<String> {
+    let names = services
+        .iter()
+        .flatten()
+        .map(|service| service.name.as_str());
+    let with_file: BTreeSet<_> = names.collect();
+    let all = present.0.keys();
+    all.filter(|name| !with_file.contains(name.as_str()))
+        .cloned()
+        .collect()
 }
 
 /// Of two named files of one service, the later one counts. Its preview would not hold after the earlier one.
@@ -349,6 +345,50 @@ impl Plan<'_> {
         self.files.iter().any(is_changed) || !self.removals.is_empty()
     }
 
+    /// The changes up to the last one that can make the cluster's services larger, in their order.
+    fn steps(&self) -> Vec<Step<'_>> {
+        let mut steps = vec![];
+        for (source, Applied { preview, .. }) in &self.files {
+            if preview.result() != ApplyResult::Unchanged {
+                steps.push((preview.service.as_str(), Some(source.text.as_str())));
+            }
+        }
+        let mut removed = BTreeSet::new();
+        for (source, successor) in &self.successors {
+            let replaced = successor
+                .replaces
+                .iter()
+                .filter(|name| removed.insert(*name));
+            steps.extend(replaced.map(|name| (name.as_str(), None)));
+            steps.push((&successor.service, Some(&source.text)));
+        }
+        steps
+    }
+
+    /// Fails if a file would leave its service not protected.
+    fn require_protection(&self) -> Result<(), Failure> {
+        let files = self.files.iter();
+        let files = files.map(|(_, file)| (&file.preview.service, &file.preview.unprotected));
+        let successors = self.successors.iter();
+        let successors = successors.map(|(_, file)| (&file.service, &file.unprotected));
+
+        let (mut services, mut violations) = (vec![], vec![]);
+        for (service, reasons) in files.chain(successors) {
+            services.extend(reasons.first().map(|_| service.clone()));
+            violations.extend(reasons.iter().map(|reason| Violation {
+                field: service.clone(),
+                description: reason.clone(),
+            }));
+        }
+        if services.is_empty() {
+            return Ok(());
+        }
+        let why = format!("{} would not be protected", some_of(&services));
+        let mut failure = Failure::new(Exit::Refused, why).reason("NOT_PROTECTED");
+        failure.more.violations = violations;
+        Err(failure.hint("correct the files, or repair what they name"))
+    }
+
     /// A person has seen it already.
     fn print_for_programs(&self, screen: &mut Screen<'_>) -> Result<(), Failure> {
         for (_, file) in &self.files {
@@ -371,18 +411,11 @@ impl Run<'_> {
         services: &[Option<Service>],
         screen: &mut Screen<'_>,
     ) -> Result<Plan<'s>, Failure> {
-        let with_file: BTreeSet<_> = services
+        let stored = |name: &str| service_file::parse_stored(self.present.file_of(name)?).ok();
+        let pruned: Vec<_> = self
+            .pruned
             .iter()
-            .flatten()
-            .map(|service| service.name.as_str())
-            .collect();
-        let pruned = self
-            .present
-            .0
-            .iter()
-            .filter(|(name, _)| self.arguments.prune && !with_file.contains(name.as_str()));
-        let pruned: Vec<_> = pruned
-            .map(|(name, old)| (name, service_file::parse_stored(&old.toml).ok()))
+            .map(|name| (name, stored(name)))
             .collect();
 
         let mut plan = Plan::default();
@@ -425,6 +458,7 @@ impl Run<'_> {
                         applied: false,
                         replaces,
                         takes_from,
+                        unprotected: vec![],
                     },
                 )),
             }
@@ -440,23 +474,48 @@ impl Run<'_> {
         }
         self.plan_removals(&mut plan, pruned, services, screen)
             .await?;
-        for (_, successor) in plan
-            .successors
-            .iter()
-            .filter(|_| screen.format == Output::Table)
-        {
-            let (service, old) = (&successor.service, printable(&successor.predecessors()));
+        for (source, successor) in &mut plan.successors {
+            self.plan_successor(source, successor, &plan.taken, screen)
+                .await?;
+        }
+        Ok(plan)
+    }
+
+    /// The real run shows the changes when it makes them. A dry run has only this preview.
+    async fn plan_successor(
+        &self,
+        source: &Source,
+        successor: &mut Successor,
+        taken: &[String],
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
+        let preview = successor.preview(source, &self.present, self.session).await;
+        let preview = preview.map_err(|failure| in_file(source, failure))?;
+        let preview = preview.filter(|_| self.arguments.dry_run);
+        if screen.format == Output::Table {
+            let (service, old) = (
+                &successor.service,
+                printable(&successor.predecessors().join(" and ")),
+            );
             let which = if successor.takes_from.is_empty() {
                 "the records"
             } else {
                 "records"
             };
+            let later = match preview {
+                Some(_) => "",
+                None => "; its changes are shown once those are free",
+            };
             writeln!(
                 screen.out,
-                "{service} would then take over {which} of {old}; its changes are shown once those are free"
+                "{service} would then take over {which} of {old}{later}"
             )?;
         }
-        Ok(plan)
+        if let Some(preview) = preview {
+            let file = self.show(source, preview, taken, true, screen)?;
+            successor.unprotected = file.preview.unprotected;
+        }
+        Ok(())
     }
 
     /// `pruned` has each service without a file, and what its stored file says.
@@ -468,8 +527,8 @@ impl Run<'_> {
         screen: &mut Screen<'_>,
     ) -> Result<(), Failure> {
         let new_fences = Conflicts::of(services.iter().map(Option::as_ref));
-        let is_brief = pruned.len() > SHOWN_IN_FULL;
-        let names = pruned.iter().map(|(name, _)| (*name).clone()).collect();
+        let is_brief = self.brevity.of_removals;
+        let names = self.pruned.clone();
         let previews = Removal::preview_all(names, is_brief, self.session, screen).await?;
         for ((_, old), mut removal) in pruned.into_iter().zip(previews) {
             let heirs: Vec<_> = old
@@ -483,12 +542,10 @@ impl Run<'_> {
                     .flat_map(|it| &it.records)
                     .any(|new| new.is_same(record))
             };
-            let taken: Vec<_> = old
-                .into_iter()
-                .flat_map(|old| old.records)
-                .filter(is_taken)
-                .collect();
-            removal.hand_over(&taken);
+            let records = old.map(|old| old.records).unwrap_or_default();
+            let count = records.len();
+            let taken: Vec<_> = records.into_iter().filter(is_taken).collect();
+            removal.hand_over(&taken, count);
             if !is_brief || removal.needs_attention() {
                 removal.show(screen)?;
             }
@@ -594,6 +651,9 @@ impl Run<'_> {
         preview
             .changes
             .retain(|change| !(change.subject == "fence" && is_taken(change)));
+        for warning in &mut preview.warnings {
+            *warning = source.locate_warning(warning);
+        }
         let old = self
             .present
             .file_of(&preview.service)
@@ -610,7 +670,7 @@ impl Run<'_> {
         let has_news = !(preview.changes.is_empty() && warnings.is_empty() && settings.is_empty())
             || preview.consequences.is_some()
             || preview.failover_time.is_some();
-        let is_shown = if self.is_brief {
+        let is_shown = if self.brevity.of_files {
             preview::needs_attention(&preview) || !settings.is_empty()
         } else {
             has_news || self.arguments.dry_run
@@ -657,7 +717,7 @@ impl Run<'_> {
                 self.apply(vec![(source, file)], done, screen).await
             };
             take_over.await.map_err(|failure| {
-                let old = successor.predecessors();
+                let old = successor.predecessors().join(" and ");
                 failure.hint(format!(
                     "the records that {old} has lost have NO FAILOVER until {} is applied",
                     source.file
@@ -787,6 +847,10 @@ impl Run<'_> {
 }
 
 fn in_file(source: &Source, mut failure: Failure) -> Failure {
-    failure.message = format!("{}: {}", source.file, failure.message);
+    let Source { file, .. } = source;
+    failure.message = match source.shared_service() {
+        Some(service) => format!("{file}, service {}: {}", service.name, failure.message),
+        None => format!("{file}: {}", failure.message),
+    };
     failure
 }

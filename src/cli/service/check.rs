@@ -1,11 +1,12 @@
 //! `quoratectl service check`: the mistakes in service files, without a cluster.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::sources::{self, Previous};
-use quorate_base::settings::diagnostic::Diagnostic;
+use super::sources::{self, Loaded, Previous, Source};
+use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Output, Screen};
 use quorate_rules::printable_lines;
@@ -17,49 +18,35 @@ struct Checked {
     /// `null` when the file is not valid.
     service: Option<String>,
     errors: Vec<Diagnostic>,
-    warnings: Vec<Diagnostic>,
+    warnings: Vec<Warning>,
+}
+
+#[derive(Serialize)]
+struct Warning {
+    /// Set if the line is in another shared file than the service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<String>,
+    #[serde(flatten)]
+    finding: Diagnostic,
 }
 
 /// Checks every file, also after one with errors. Findings for people go to stderr, as a compiler's do.
 pub(super) fn run(files: &[PathBuf], screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let mut exit = Exit::Done;
+    let Loaded { sources, mistakes } = sources::load(files)?;
     let mut earlier = Previous::default();
-    for place in sources::places(files)? {
-        let source = place.read()?;
-        let (name, text) = (&source.file, &source.text);
-        let mut checked = Checked {
-            file: name.clone(),
-            service: None,
-            errors: vec![],
-            warnings: vec![],
-        };
-        let parsed = service_file::parse(text);
-        let parsed = parsed.and_then(|(service, warnings)| {
-            earlier.add(&source, &service).map(|()| (service, warnings))
-        });
-        let findings = match parsed {
-            Ok((service, warnings)) => {
-                checked.service = Some(service.name.to_string());
-                checked.warnings = warnings.clone();
-                let skipped = service.database_probe().map(|action| {
-format!("{name}: `database_probe` was not tried: only the nodes have the action `{action}`, and `service apply` asks them\n")
-});
-                warnings
-                    .iter()
-                    .map(|warning| warning.as_warning(name).to_string())
-                    .chain(skipped)
-                    .collect()
+    let results = sources.iter().map(|source| check(source, &mut earlier));
+
+    let mut exit = Exit::Done;
+    // A warning about a shared value comes with each of its services.
+    let mut shown = BTreeSet::new();
+    for (checked, findings) in results.chain(mistakes.iter().map(refused)) {
+        if checked.service.is_none() {
+            exit = Exit::Invalid;
+        }
+        for finding in findings {
+            if screen.format == Output::Table && shown.insert(finding.clone()) {
+                screen.err.write_all(printable_lines(&finding).as_bytes())?;
             }
-            Err(problems) => {
-                exit = Exit::Invalid;
-                checked.errors = problems.iter().cloned().collect();
-                format!("{}\n", problems.in_file(name))
-            }
-        };
-        if screen.format == Output::Table {
-            screen
-                .err
-                .write_all(printable_lines(&findings).as_bytes())?;
         }
         screen.event(&checked, |checked| match &checked.service {
             Some(service) => format!("{}: service `{service}` is valid\n", checked.file),
@@ -67,4 +54,49 @@ format!("{name}: `database_probe` was not tried: only the nodes have the action 
         })?;
     }
     Ok(exit)
+}
+
+/// The result for programs, and the findings for people.
+fn check(source: &Source, earlier: &mut Previous) -> (Checked, Vec<String>) {
+    let name = &source.file;
+    let parsed = service_file::parse(&source.text).and_then(|(service, warnings)| {
+        earlier.add(source, &service).map(|()| (service, warnings))
+    });
+    let (service, warnings) = match parsed {
+        Ok(valid) => valid,
+        Err(problems) => return refused(&problems.in_file(name)),
+    };
+
+    let warnings: Vec<_> = warnings
+        .iter()
+        .map(|warning| source.locate(warning))
+        .collect();
+    let skipped = service.database_probe().map(|action| {
+        format!("{name}: `database_probe` was not tried: only the nodes have the action `{action}`, and `service apply` asks them\n")
+    });
+    let described = warnings
+        .iter()
+        .map(|(file, warning)| warning.as_warning(file).to_string());
+    let findings = described.chain(skipped).collect();
+    let for_programs = |(file, finding): (&str, Diagnostic)| Warning {
+        file: (file != name).then(|| file.to_owned()),
+        finding,
+    };
+    let checked = Checked {
+        file: name.clone(),
+        service: Some(service.name.to_string()),
+        errors: vec![],
+        warnings: warnings.into_iter().map(for_programs).collect(),
+    };
+    (checked, findings)
+}
+
+fn refused(problems: &Problems) -> (Checked, Vec<String>) {
+    let checked = Checked {
+        file: problems.file().to_owned(),
+        service: None,
+        errors: problems.iter().cloned().collect(),
+        warnings: vec![],
+    };
+    (checked, vec![format!("{problems}\n")])
 }

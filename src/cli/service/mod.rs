@@ -4,11 +4,13 @@ mod apply;
 mod batches;
 mod check;
 mod conflicts;
+mod handover;
 mod init;
+mod limits;
 mod present;
 mod preview;
 mod removal;
-mod sources;
+pub mod sources;
 mod summary;
 
 use std::path::PathBuf;
@@ -52,7 +54,7 @@ pub enum Command {
     /// The names of all services
     #[command(after_help = "Examples:\n  quoratectl service list")]
     List,
-    /// A service file as it was applied
+    /// A service file as it was applied; for a name of shared files, the ordinary file that they gave
     #[command(after_help = "Examples:\n  quoratectl service show app > app.toml")]
     Show {
         /// The service

@@ -7,7 +7,7 @@ use super::preview::describe_changes;
 use quorate_client::connect::{Admin, Kind, Session};
 use quorate_client::consequences;
 use quorate_client::failure::{Exit, Failure};
-use quorate_client::output::{Output, Screen, printable};
+use quorate_client::output::{Output, Screen, count_services, printable};
 use quorate_proto::v1::{self, ServiceChange};
 use quorate_rules::Record;
 
@@ -26,6 +26,28 @@ pub(super) struct Removal {
     /// Whether a call has named it among its following removals.
     #[serde(skip)]
     was_sent: bool,
+    #[serde(skip)]
+    heritage: Heritage,
+}
+
+/// How many of a service's records other services take over.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Heritage {
+    None,
+    Some,
+    All,
+}
+
+impl Heritage {
+    fn describe(self) -> &'static str {
+        match self {
+            Self::None => "Their records and fences stay in DNS, nobody moves them any more",
+            Self::Some => {
+                "Other services take over some of their records, nobody moves the rest any more"
+            }
+            Self::All => "Other services take over their records",
+        }
+    }
 }
 
 impl Removal {
@@ -52,6 +74,7 @@ impl Removal {
             news: String::new(),
             confirmation: preview.confirmation,
             was_sent: false,
+            heritage: Heritage::None,
         };
         let others = following
             .into_iter()
@@ -79,8 +102,13 @@ impl Removal {
         Ok(removals)
     }
 
-    /// Another service takes over these records, so they do not stay behind.
-    pub fn hand_over(&mut self, taken: &[Record]) {
+    /// Other services take over these of its `records`, so they do not stay behind.
+    pub fn hand_over(&mut self, taken: &[Record], records: usize) {
+        self.heritage = match taken.len() {
+            0 => Heritage::None,
+            count if count < records => Heritage::Some,
+            _ => Heritage::All,
+        };
         for record in taken {
             let (name, fence) = (record.to_string(), format!(" {} ", record.fence_name()));
             // A fence has a name of its own, or is described by its record.
@@ -115,19 +143,22 @@ impl Removal {
         self.consequences.is_some()
     }
 
-    /// Names each service, and says once what every removal does.
+    /// Names each service, and says once what happens to the records of those that are alike.
     pub fn show_all(removals: &[Self], screen: &mut Screen<'_>) -> Result<(), Failure> {
-        if screen.format == Output::Table {
-            let names: Vec<_> = removals
+        for heritage in [Heritage::None, Heritage::Some, Heritage::All] {
+            let alike = removals
                 .iter()
-                .map(|removal| printable(&removal.service))
-                .collect();
-            writeln!(
-                screen.out,
-                "! {} services would be removed. Their records and fences stay in DNS, nobody moves them any more, and jobs that need their leases stop: {}",
-                names.len(),
-                names.join(", ")
-            )?;
+                .filter(|removal| removal.heritage == heritage);
+            let names: Vec<_> = alike.map(|removal| printable(&removal.service)).collect();
+            if screen.format == Output::Table && !names.is_empty() {
+                writeln!(
+                    screen.out,
+                    "! {} would be removed. {}, and jobs that need their leases stop: {}",
+                    count_services(names.len()),
+                    heritage.describe(),
+                    names.join(", ")
+                )?;
+            }
         }
         Ok(())
     }

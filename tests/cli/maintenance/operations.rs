@@ -171,7 +171,7 @@ async fn viewers_watchdogs_and_nodes_can_change_nothing() {
             operations.drain_server(caller, server, drain()).await.err(),
             operations.undrain_server(caller, server).await.err(),
             operations
-                .preview_files(caller, file("app", ""), vec![])
+                .preview_files(caller, file("app", ""), vec![], vec![])
                 .await
                 .err(),
             operations.apply_files(caller, changed, vec![]).await.err(),

@@ -72,8 +72,7 @@ impl Operations {
         let given = Confirmation::parse(&sent.confirmation);
         let mut file = File::parse(sent.toml)?;
         let look = |state: &ClusterState| {
-            file.fit_to(state)?;
-            file.check_practice(state, by)?;
+            file.admit(state, by)?;
             let is_known = state.services().contains_key(&file.service.name);
             Ok::<_, OperationError>((is_known, Plan::new(state, &file)))
         };
@@ -131,8 +130,7 @@ impl Operations {
         sent: ConfirmedFile,
     ) -> Option<(Action, AppliedFile)> {
         let mut file = File::parse(sent.toml).ok()?;
-        file.fit_to(copy).ok()?;
-        file.check_practice(copy, by).ok()?;
+        file.admit(copy, by).ok()?;
         let plan = Plan::new(copy, &file).ok()?;
         let mut providers = plan.records.iter().map(|record| &record.provider);
         if sent.confirmation != Confirmation::of(&plan).to_string()

@@ -68,6 +68,8 @@ pub struct ServiceChange {
     pub needs_confirmation: bool,
     /// No node could read the record.
     pub is_unread: bool,
+    /// A new probe fails at a server that is down already.
+    pub is_known_outage: bool,
 }
 
 pub(super) fn change(
@@ -86,6 +88,7 @@ pub(super) fn change(
         hint: (!hint.is_empty()).then(|| hint.to_owned()),
         needs_confirmation,
         is_unread: false,
+        is_known_outage: false,
     }
 }
 

@@ -98,7 +98,7 @@ pub(super) async fn require_previewed(
 }
 
 /// Refuses records whose provider no node has. No confirmation helps, because no leader could ever write them.
-async fn check_providers(
+pub(super) async fn check_providers(
     cluster: &Arc<dyn Cluster>,
     records: &[Record],
 ) -> Result<(), OperationError> {

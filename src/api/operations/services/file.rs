@@ -3,6 +3,7 @@
 use crate::operations::error::{OperationError, Problem};
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_rules::{Action, Actor, Hash, Service};
+use quorate_service_file::FILES_LIMIT;
 use quorate_service_file::defaults::fit_fall;
 use quorate_telling::ClusterState;
 
@@ -26,8 +27,14 @@ impl File {
         })
     }
 
+    /// The checks of the caller and the cluster that come before a plan. A preview and a change both begin with them.
+    pub(super) fn admit(&mut self, state: &ClusterState, by: &Actor) -> Result<(), OperationError> {
+        self.fit_to(state)?;
+        self.check_practice(state, by)
+    }
+
     /// Gives the service the defaults that are in force for it in this cluster. Refuses what the last release could not store.
-    pub(super) fn fit_to(&mut self, state: &ClusterState) -> Result<(), OperationError> {
+    fn fit_to(&mut self, state: &ClusterState) -> Result<(), OperationError> {
         if !self.service.policy.waived_checks.is_empty() && !state.version().number.checks_setups()
         {
             let why = "a check can be waived from cluster version 3 on, and none counts before: see `quoratectl cluster version`";
@@ -55,11 +62,7 @@ impl File {
     }
 
     /// Refuses a new practice in the name of somebody else.
-    pub(super) fn check_practice(
-        &self,
-        state: &ClusterState,
-        by: &Actor,
-    ) -> Result<(), OperationError> {
+    fn check_practice(&self, state: &ClusterState, by: &Actor) -> Result<(), OperationError> {
         let known = state.services().get(&self.service.name);
         let before = known.and_then(|known| known.config().policy.practice.as_ref());
         match &self.service.policy.practice {
@@ -83,9 +86,6 @@ impl File {
         }
     }
 }
-
-/// How many bytes all files may have together. A snapshot must hold them with their earlier versions, and one answer must list them.
-const FILES_LIMIT: usize = 32 << 20;
 
 /// How many files may follow the first in one call. Their entries must not keep reports waiting.
 pub(super) const FOLLOWING_LIMIT: usize = 128;

@@ -5,6 +5,7 @@
 //! | `preview`, `apply`, `remove` | the operations |
 //! | `file`, `plan` | a parsed file, and what the state says about it |
 //! | `findings` | what a person must know first. `traffic`, `records`, `probes`, `leases` and `without_records` each have a part |
+//! | `protection` | whether the file would leave its service not protected |
 //! | `confirmation`, `revision` | whether the caller has seen that |
 
 mod apply;
@@ -16,6 +17,7 @@ mod leases;
 mod plan;
 mod preview;
 mod probes;
+mod protection;
 mod records;
 mod remove;
 mod revision;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::change::ServiceChange;
 use super::file::File;
-use super::leases;
+use super::{leases, protection};
 use crate::cluster::Cluster;
 use crate::operations::consequences::{self, Consequences};
 use crate::operations::inspection::{ask_all, inspections};
@@ -60,6 +60,12 @@ pub(super) struct Plan {
     pub is_frozen: bool,
     /// The checks of the set-up that fail with the present file.
     pub setup_failures: Vec<SetupFinding>,
+    /// The places in `probes` of those whose server is down already.
+    pub known_outages: BTreeSet<usize>,
+    /// Whether too few sites could agree on an outage with the present file.
+    pub lacks_sites_already: bool,
+    /// Why the state finds the service not protected with the new file only.
+    pub new_defects: Option<String>,
 }
 
 impl Plan {
@@ -76,7 +82,7 @@ impl Plan {
             .iter()
             .flat_map(|region| region.probes.iter().map(|probe| (&region.name, probe)));
         let probes = probes.filter(|(region, probe)| !has_probe(region, probe));
-        let probes = probes
+        let probes: Vec<_> = probes
             .map(|(region, probe)| (region.clone(), probe.clone()))
             .collect();
         let is_known = |region: &&Region| {
@@ -130,7 +136,24 @@ impl Plan {
             .into_iter()
             .flatten()
             .filter(|it| it.outcome == SetupOutcome::Failed);
+
+        let changed = before.filter(|_| result == ApplyResult::Changed);
+        let is_known_outage = |place: &usize| {
+            let (region, probe) = &probes[*place];
+            changed.is_some_and(|before| protection::is_known_outage(state, before, region, probe))
+        };
+        let known_outages = (0..probes.len()).filter(is_known_outage).collect();
+        let lacks_sites_already = changed.is_some_and(|before| {
+            let first = before.config().regions.first();
+            first.is_some_and(|first| state.too_few_sites_warning(before, &first.name).is_some())
+        });
+        let new_defects = changed.and_then(|before| {
+            protection::new_defects((state, before), (&after, &service), !probes.is_empty())
+        });
         Ok(Self {
+            known_outages,
+            lacks_sites_already,
+            new_defects,
             setup_failures: failures.cloned().collect(),
             is_frozen,
             result,

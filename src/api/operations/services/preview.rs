@@ -11,19 +11,20 @@ use futures::{StreamExt, stream};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::change::{ServiceChange, Subject};
-use super::confirmation::Confirmation;
+use super::confirmation::{Confirmation, check_providers};
 use super::file::{FOLLOWING_LIMIT, File};
 use super::plan::{ApplyResult, Plan};
+use super::protection::is_defect;
 use crate::cluster::{Cluster, Consistency, StateReader};
 use crate::operations::caller::{Caller, Permission};
-use crate::operations::consequences::Consequences;
+use crate::operations::consequences::{self, Consequences};
 use crate::operations::context::Operations;
 use crate::operations::error::OperationError;
 use crate::operations::failover_time::{self, FailoverTime};
 use crate::operations::inspection::inspections;
 use crate::reads::compute;
 use quorate_inspect::NodeAnswer;
-use quorate_rules::{Record, ServiceName, ServiceState};
+use quorate_rules::{Action, Record, ServiceName, ServiceState};
 use quorate_telling::ClusterState;
 
 const PREVIEWS_AT_ONCE: usize = 16;
@@ -54,37 +55,42 @@ pub struct FilePreview {
     pub allows_batches: bool,
     /// `None` unless the file changes it.
     pub failover_time: Option<FailoverTime>,
+    /// Why the file would leave its service not protected.
+    pub unprotected: Vec<String>,
 }
 
 impl Operations {
-    /// Proposes nothing.
+    /// Proposes nothing. It fails wherever applying the file would, if the services in `without` were removed first.
     pub async fn preview_files(
         &self,
         caller: &Caller,
         toml: String,
         following: Vec<String>,
+        without: Vec<ServiceName>,
     ) -> Result<FilePreviews, OperationError> {
         let by = caller.authorise(Permission::ChangeServices)?;
         let cluster = &self.cluster;
         let began = Instant::now();
         cluster.redirect_to_leader()?;
         let first = File::parse(toml)?;
-        let (state, _) = cluster
+        let (mut state, _) = cluster
             .read(Consistency::Linearizable, ClusterState::clone)
             .await?;
 
+        for service in without {
+            if state.services().contains_key(&service) {
+                consequences::rehearse(&mut state, Action::RemoveService { service })?;
+            }
+        }
+
         let mut zones = BTreeSet::new();
         let mut prepare = |mut file: File| {
-            file.fit_to(&state)?;
+            file.admit(&state, &by)?;
             let mut plan = Plan::new(&state, &file)?;
             let of_plan: Vec<_> = plan.records.iter().map(Record::zone_place).collect();
             plan.has_checked_zones = of_plan.iter().all(|zone| zones.contains(zone));
             zones.extend(of_plan);
-            // The right person may apply what another has previewed.
-            let refusal = file.check_practice(&state, &by).err();
-            let mut warnings = file.warnings;
-            warnings.extend(refusal.map(|why| format!("you cannot apply it: {why}")));
-            Ok::<_, OperationError>(plan.preview(cluster.clone(), warnings))
+            Ok::<_, OperationError>(plan.preview(cluster.clone(), file.warnings))
         };
         let (first, following) = compute(|| {
             let first = prepare(first)?;
@@ -123,16 +129,32 @@ impl Plan {
         mut warnings: Vec<String>,
     ) -> Result<FilePreview, OperationError> {
         let service = self.service.config();
-        let (answers, setup, blindness) = tokio::join!(
+        let (providers, answers, setup, blindness) = tokio::join!(
+            check_providers(&cluster, &self.records),
             self.ask_nodes(cluster.clone()),
             self.setup_changes(cluster.as_ref()),
             too_few_sites(cluster.as_ref(), &self.service)
         );
-        warnings.extend(blindness.map(|why| format!("no failover would happen: {why}")));
+        providers?;
+        let blindness = blindness.map(|why| format!("no failover would happen: {why}"));
+        warnings.extend(blindness.clone());
+        warnings.extend(
+            self.new_defects
+                .iter()
+                .map(|why| format!("not protected: {why}")),
+        );
         warnings.extend(cluster.call_limit_warnings(service));
         let setup = setup?;
         let mut findings = self.findings(cluster.as_ref(), &answers).await;
         findings.extend(setup);
+
+        let defects = findings.iter().filter(|finding| is_defect(finding));
+        let unprotected = defects
+            .map(|defect| defect.detail.clone())
+            .chain(blindness.filter(|_| !self.lacks_sites_already))
+            .chain(self.new_defects.clone())
+            .filter(|_| self.result != ApplyResult::Unchanged)
+            .collect();
 
         let confirmation = Confirmation::of(&self).to_string();
         // Callers may take an empty effect to mean that nobody has to be asked.
@@ -163,6 +185,7 @@ impl Plan {
             allows_batches: cluster.allows_batches(service),
             failover_time: self.failover_time(cluster.as_ref(), &answers),
             consequences: self.consequences,
+            unprotected,
         })
     }
 

@@ -107,7 +107,10 @@ impl Plan {
                 region.to_string()
             };
             let hint = format!("correct the probe or repair {remedy}: {consequence}");
-            changes.push(change(Subject::Probe, None, detail, &hint, !passes_at_most));
+            changes.push(ServiceChange {
+                is_known_outage: self.known_outages.contains(&i),
+                ..change(Subject::Probe, None, detail, &hint, !passes_at_most)
+            });
         }
         if passing > 0 {
             let nodes = inspections(answers).count();

@@ -1,11 +1,13 @@
 //! Gives the regions of a new service their probes, and tries the result.
 
-use super::health_check::Given;
+use super::health_check::{self, Given};
 use crate::local_probes::{LocalProbes, Tried, service_of};
 use quorate_base::url::Url;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
-use quorate_rules::{Probe, RecordType, RegionName, SetupCheck, SetupOutcome, Target};
+use quorate_rules::{
+    Probe, RecordType, RegionName, SetupCheck, SetupFinding, SetupOutcome, Target,
+};
 use quorate_service_file::starter::{Starter, StarterProbe, StarterRegion, Values};
 
 /// The file without its probes.
@@ -16,7 +18,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    fn with_url(&self, url: &Url) -> Starter {
+    pub(super) fn with_url(&self, url: &Url) -> Starter {
         let regions = self.regions.iter();
         Starter {
             regions: regions
@@ -32,23 +34,10 @@ impl Draft {
 
     /// A region with one probe for each of its values.
     fn region(&self, name: &RegionName, values: &Values, url: &Url) -> StarterRegion {
-        let (scheme, usual_port) = if url.tls {
-            ("https", 443)
-        } else {
-            ("http", 80)
-        };
-        let probe = |host: String| {
-            let target = Target {
-                host,
-                port: url.target.port,
-            }
-            .to_string();
-            let target = target.trim_end_matches(&format!(":{usual_port}"));
-            StarterProbe {
-                url: format!("{scheme}://{target}{}", url.path),
-                host: Some(url.target.host.clone()),
-                insecure: false,
-            }
+        let probe = |host: String| StarterProbe {
+            url: url_at(url, &host),
+            host: Some(url.target.host.clone()),
+            insecure: false,
         };
         let asked = values
             .iter()
@@ -68,9 +57,23 @@ impl Draft {
         }
     }
 
+    /// Finds the health check of the primary region, and notes whether Laravel answers it.
+    pub(super) async fn find_url(
+        &mut self,
+        probes: &LocalProbes,
+        given: &Given,
+        screen: &mut Screen<'_>,
+    ) -> Result<Url, Failure> {
+        screen.progress("trying probes from this machine")?;
+        let name = &self.starter.name;
+        let url = health_check::find(probes, name, given, |url| self.first_probe(url)).await?;
+        self.starter.is_laravel = probes.finds_laravel(&self.first_probe(&url)?).await;
+        Ok(url)
+    }
+
     /// Sends all probes, and makes the checks that need no cluster. Returns the file, and whether every probe has passed.
     pub(super) async fn try_out(
-        mut self,
+        &mut self,
         probes: &LocalProbes,
         url: &Url,
         given: &Given,
@@ -119,9 +122,7 @@ impl Draft {
             .iter()
             .filter(|it| it.concerns(Some(&self.regions[0].0)))
         {
-            let is_blind =
-                (finding.check, finding.outcome) == (SetupCheck::Probes, SetupOutcome::Failed);
-            if is_blind && !matches!(given, Given::Url(_)) {
+            if is_blind(finding) && !matches!(given, Given::Url(_)) {
                 let message = format!("{}, so nothing was written", finding.detail);
                 return Err(Failure::new(Exit::Refused, message).hint(&finding.hint));
             } else if finding.outcome != SetupOutcome::Unknown {
@@ -130,4 +131,25 @@ impl Draft {
         }
         Ok((starter, tried.iter().all(|it| it.failure.is_none())))
     }
+}
+
+/// The URL with another host.
+pub(super) fn url_at(url: &Url, host: &str) -> String {
+    let (scheme, usual_port) = if url.tls {
+        ("https", 443)
+    } else {
+        ("http", 80)
+    };
+    let target = Target {
+        host: host.to_owned(),
+        port: url.target.port,
+    }
+    .to_string();
+    let target = target.trim_end_matches(&format!(":{usual_port}"));
+    format!("{scheme}://{target}{}", url.path)
+}
+
+/// Whether it says that the probes would not see an outage.
+pub(super) fn is_blind(finding: &SetupFinding) -> bool {
+    (finding.check, finding.outcome) == (SetupCheck::Probes, SetupOutcome::Failed)
 }

@@ -8,7 +8,7 @@ use quorate_client::failure::{Exit, Failure, usage};
 use quorate_probe::{Reach, Visit};
 use quorate_proto::errors::Violation;
 use quorate_rules::{DomainName, Probe};
-use quorate_service_file::starter::LARAVEL_TIMEOUT;
+use quorate_service_file::starter::{LARAVEL_TIMEOUT, host_for};
 use quorate_setup_checks::probes::{is_fallback_page, visit_missing_path};
 
 /// Where applications say that they are healthy, the most telling first. Laravel has `/up`.
@@ -43,8 +43,7 @@ fn parse_url(text: &str, name: &DomainName) -> Result<Url, Failure> {
 }
 
 fn url_of(scheme: &str, name: &DomainName, path: &str) -> Result<Url, Failure> {
-    // No request can name a wildcard.
-    let host = name.as_str().replacen('*', "www", 1);
+    let host = host_for(name);
     parse_url(&format!("{scheme}://{host}{path}"), name)
 }
 
@@ -92,22 +91,8 @@ pub(super) async fn find(
         Given::Path(path) => vec![path.as_str()],
         Given::Nothing => USUAL_PATHS.to_vec(),
     };
-    let ask = async |scheme: &str, path: &str| {
-        let url = url_of(scheme, name, path)?;
-        let probe = Probe {
-            timeout: LARAVEL_TIMEOUT,
-            ..probe_of(&url)?
-        };
-        let client = probes.client();
-        let (visit, control) =
-            tokio::join!(client.visit(&probe), visit_missing_path(client, &probe));
-        Ok::<_, Failure>(Asked {
-            url,
-            probe,
-            visit,
-            control,
-        })
-    };
+    let ask =
+        async |scheme: &str, path: &str| ask(probes, url_of(scheme, name, path)?, &probe_of).await;
     let ask_all = |scheme| try_join_all(paths.iter().map(move |path| Box::pin(ask(scheme, path))));
 
     // Visitors use HTTPS if it is there.
@@ -128,6 +113,41 @@ pub(super) async fn find(
         Reach::WrongAnswer | Reach::Passed => {}
     }
     choose(&all, matches!(given, Given::Path(_)))
+}
+
+/// As [`find`], at the port of `model`.
+pub(super) async fn find_beside(
+    probes: &LocalProbes,
+    model: &Url,
+    probe_of: impl Fn(&Url) -> Result<Probe, Failure>,
+) -> Result<Url, Failure> {
+    let asked = USUAL_PATHS.map(|path| {
+        let url = Url {
+            path: path.to_owned(),
+            ..model.clone()
+        };
+        Box::pin(ask(probes, url, &probe_of))
+    });
+    choose(&try_join_all(asked).await?, false)
+}
+
+async fn ask(
+    probes: &LocalProbes,
+    url: Url,
+    probe_of: &dyn Fn(&Url) -> Result<Probe, Failure>,
+) -> Result<Asked, Failure> {
+    let probe = Probe {
+        timeout: LARAVEL_TIMEOUT,
+        ..probe_of(&url)?
+    };
+    let client = probes.client();
+    let (visit, control) = tokio::join!(client.visit(&probe), visit_missing_path(client, &probe));
+    Ok(Asked {
+        url,
+        probe,
+        visit,
+        control,
+    })
 }
 
 /// The first path that exists. A later one would stay green while the first fails.

@@ -2,6 +2,8 @@
 
 mod draft;
 mod health_check;
+mod listing;
+mod many;
 mod provider;
 mod regions;
 
@@ -15,10 +17,10 @@ use serde::Serialize;
 use self::draft::Draft;
 use self::health_check::Given;
 use self::regions::{region_names, regions};
-use crate::local_probes::LocalProbes;
+use crate::local_probes::{LocalProbes, service_of};
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::lookup::LookupOptions;
-use quorate_client::output::{Output, Screen};
+use quorate_client::output::{Output, Screen, some_of};
 use quorate_client::{connect, files, terminal};
 use quorate_rules::{DomainName, ProviderName, RegionName, ServiceName};
 use quorate_service_file::starter::{self, Starter, Values};
@@ -30,11 +32,21 @@ const LONGEST_TTL: u32 = 60;
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  quoratectl service init app.example.com\n  \
-    quoratectl service init app.example.com --standby 192.0.2.20 --primary-name eu --standby-name us"
+    quoratectl service init app.example.com --standby 192.0.2.20 --primary-name eu --standby-name us\n  \
+    quoratectl service init example.com example.org --standby 192.0.2.20 --into services"
 )]
 pub struct Arguments {
     /// The name that your users open
     name: DomainName,
+    /// With --into: further names or zones
+    #[arg(value_name = "MORE", requires = "into")]
+    more_names: Vec<DomainName>,
+    /// Adds all names of these zones that have the same addresses to this directory, each as a service
+    #[arg(long, value_name = "DIR", conflicts_with = "file")]
+    into: Option<PathBuf>,
+    /// With --into: a name for these servers [default: the first label]
+    #[arg(long, value_name = "NAME", requires = "into")]
+    servers: Option<ServiceName>,
     /// The standby's addresses, with commas, or its host name. Once for each standby
     #[arg(long, value_name = "VALUES")]
     standby: Vec<String>,
@@ -74,16 +86,28 @@ struct Written {
     probes_pass: bool,
 }
 
+/// A name as DNS has it now.
+#[derive(Clone)]
+struct Found {
+    zone: DomainName,
+    values: Values,
+    /// For the file.
+    ttl: u32,
+}
+
 pub(super) async fn run(
     arguments: Arguments,
     connection: connect::Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
+    let session = connection.session().ok();
+    let session = session.as_ref();
+    if let Some(directory) = &arguments.into {
+        return Box::pin(many::run(&arguments, directory, session, screen)).await;
+    }
+
     let name = &arguments.name;
-    let service = arguments
-        .service
-        .clone()
-        .unwrap_or_else(|| starter::service_name(name));
+    let service = service_name(&arguments);
     let file = arguments
         .file
         .clone()
@@ -92,35 +116,19 @@ pub(super) async fn run(
     // Before any question, but a file that is begun would outlive Ctrl-C.
     drop(files::create(&file)?);
 
-    let (zone, answered, ttl) = look_up(&arguments, screen).await?;
-    let regions = regions(&arguments, answered.clone())?;
-    let names = region_names(&arguments, &regions, screen)?;
-    let mut draft = Draft {
-        regions: names.into_iter().zip(regions).collect(),
-        asks_ipv6: true,
-        starter: Starter {
-            service: service.clone(),
-            provider: arguments.provider.clone(),
-            zone,
-            name: name.clone(),
-            other_names: vec![],
-            ttl,
-            regions: vec![],
-            remarks: vec![],
-            is_laravel: false,
-        },
-    };
-    add_other_names(&arguments, &answered, &mut draft.starter, screen).await?;
+    let found = look_up(&arguments, name, screen).await?;
+    let mut draft = new_draft(&arguments, &found, screen)?;
+    add_other_names(&arguments, &found.values, &mut draft.starter, screen).await?;
 
-    screen.progress("trying probes from this machine")?;
     let probes = LocalProbes::default();
-    let url = health_check::find(&probes, name, &given, |url| draft.first_probe(url)).await?;
-    draft.starter.is_laravel = probes.finds_laravel(&draft.first_probe(&url)?).await;
+    let url = draft.find_url(&probes, &given, screen).await?;
     let (mut starter, probes_pass) = draft.try_out(&probes, &url, &given, screen).await?;
 
     if starter.provider.as_str() == USUAL_PROVIDER {
-        starter.provider = provider::find(connection, &starter, screen).await?;
+        let record = &service_of(&starter)?.records[0];
+        starter.provider = provider::find(session, record, screen).await?;
     }
+    mention_neighbours(session, &starter, screen).await?;
     let mut new = files::create(&file)?;
     write!(new, "{starter}").map_err(|error| files::cannot("write", &file, error))?;
     files::finish(new, &file)?;
@@ -137,12 +145,63 @@ pub(super) async fn run(
     )
 }
 
-/// The name's zone, its values, and the TTL for the file.
+fn service_name(arguments: &Arguments) -> ServiceName {
+    let given = arguments.service.clone();
+    given.unwrap_or_else(|| starter::service_name(&arguments.name))
+}
+
+/// The service of the first name. A person is asked for what the options leave out.
+fn new_draft(
+    arguments: &Arguments,
+    found: &Found,
+    screen: &mut Screen<'_>,
+) -> Result<Draft, Failure> {
+    let regions = regions(arguments, found.values.clone())?;
+    let names = region_names(arguments, &regions, screen)?;
+    Ok(Draft {
+        regions: names.into_iter().zip(regions).collect(),
+        asks_ipv6: true,
+        starter: Starter {
+            service: service_name(arguments),
+            provider: arguments.provider.clone(),
+            zone: found.zone.clone(),
+            name: arguments.name.clone(),
+            other_names: vec![],
+            ttl: found.ttl,
+            regions: vec![],
+            remarks: vec![],
+            is_laravel: false,
+        },
+    })
+}
+
+/// Says which other names of the zone run on the same servers, if the provider lists them.
+async fn mention_neighbours(
+    session: Option<&connect::Session>,
+    starter: &Starter,
+    screen: &mut Screen<'_>,
+) -> Result<(), Failure> {
+    let listed = listing::list(session, &starter.provider, &starter.zone).await;
+    let mut names = listed.unwrap_or_default();
+    names.retain(|name, values| {
+        let is_in_file = *name == starter.name || starter.other_names.contains(name);
+        !is_in_file && listing::runs_in(values, &starter.regions[0].values)
+    });
+    let names: Vec<_> = names.keys().map(ToString::to_string).collect();
+    if !names.is_empty() {
+        screen.progress(&format!(
+            "these servers also have {}: with --into DIR, this command writes a service for each name",
+            some_of(&names)
+        ))?;
+    }
+    Ok(())
+}
+
 async fn look_up(
     arguments: &Arguments,
+    name: &DomainName,
     screen: &mut Screen<'_>,
-) -> Result<(DomainName, Values, u32), Failure> {
-    let name = &arguments.name;
+) -> Result<Found, Failure> {
     let present = arguments.lookup.find(name).await?;
     let records = match present.records {
         Ok(records) => records,
@@ -171,11 +230,15 @@ async fn look_up(
             "the file lowers the TTL to {LONGEST_TTL} s, so that users follow a failover soon"
         ))?;
     }
-    let answered = records
+    let values = records
         .into_iter()
         .map(|(rtype, rrset)| (rtype, rrset.values))
         .collect();
-    Ok((present.zone, answered, ttl.clamp(1, LONGEST_TTL)))
+    Ok(Found {
+        zone: present.zone,
+        values,
+        ttl: ttl.clamp(1, LONGEST_TTL),
+    })
 }
 
 /// The names of `--also`. A person is asked about a `www` with the same addresses, and a script gets a warning.
@@ -197,12 +260,10 @@ async fn add_other_names(
     };
     let found = arguments.lookup.find(&sibling).await.ok();
     let records = found.and_then(|it| it.records.ok()).unwrap_or_default();
-    let is_shared = |(rtype, values)| {
-        records
-            .get(rtype)
-            .is_some_and(|it| !it.values.is_disjoint(values))
-    };
-    if !answered.iter().any(is_shared) {
+    let values = records
+        .into_iter()
+        .map(|(rtype, rrset)| (rtype, rrset.values));
+    if !listing::shares_a_value(answered, &values.collect()) {
         return Ok(());
     }
 

@@ -1,22 +1,20 @@
 //! Asks the cluster which of its providers has a zone.
 
-use crate::local_probes::service_of;
-use quorate_client::connect::{self, Admin, Kind, Session};
+use quorate_client::connect::{Admin, Kind, Session};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
 use quorate_client::reports::check_providers;
 use quorate_proto::v1;
 use quorate_rules::{ProviderName, Record, join};
-use quorate_service_file::starter::Starter;
 
-/// Without a cluster that answers, the provider stays that of `starter`.
+/// Without a cluster that answers, the provider stays that of `record`.
 pub(super) async fn find(
-    connection: connect::Options,
-    starter: &Starter,
+    session: Option<&Session>,
+    record: &Record,
     screen: &mut Screen<'_>,
 ) -> Result<ProviderName, Failure> {
-    let (usual, zone) = (&starter.provider, &starter.zone);
-    let Ok(session) = connection.session() else {
+    let (usual, zone) = (&record.provider, &record.zone);
+    let Some(session) = session else {
         return Ok(usual.clone());
     };
     let request = v1::ListProvidersRequest {};
@@ -38,11 +36,10 @@ pub(super) async fn find(
         return Ok(names.pop().unwrap_or_else(|| usual.clone()));
     }
 
-    let record = &service_of(starter)?.records[0];
     let mut able = vec![];
     for name in &names {
         screen.progress(&format!("asking whether `{name}` has {zone}"))?;
-        if can_write(&session, name, record, screen).await? {
+        if can_write(session, name, record, screen).await? {
             able.push(name);
         }
     }

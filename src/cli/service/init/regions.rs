@@ -112,7 +112,7 @@ fn wanted(values: &Values) -> &'static str {
 }
 
 /// `198.51.100.20, 2001:db8::20`
-fn values(text: &str) -> Result<Values, Failure> {
+pub(super) fn values(text: &str) -> Result<Values, Failure> {
     let mut values = Values::new();
     for host in text.split([',', ' ']).filter(|host| !host.is_empty()) {
         let (rtype, value) = starter::value_for(host).ok_or_else(|| {
