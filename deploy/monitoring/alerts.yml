@@ -8,7 +8,12 @@ groups:
   - name: quorate
     rules:
       - alert: QuorateFailoverBlocked
-        expr: max by (service) (quorate_service_blocked and on (instance) quorate_state_age_seconds <= 30) > 0
+        # A deploy may have the application down for five minutes, while another region lives.
+        expr: |
+          max by (service) (
+            (quorate_service_blocked unless on (instance, service) quorate_service_deploying > 0)
+            and on (instance) quorate_state_age_seconds <= 30
+          ) > 0
         for: 30s
         labels: { severity: page }
         annotations:
@@ -28,6 +33,7 @@ groups:
             (
               quorate_service_observe_only > 0
               or quorate_service_blocked > 0
+              or quorate_service_deploying > 0
               or quorate_service_overload > 0
               or quorate_service_no_writes > 0
               or quorate_service_switch_held > 0
@@ -55,7 +61,7 @@ groups:
               or quorate_service_switch_open > 0
             ) and on (instance) quorate_state_age_seconds <= 30
           )
-          # The reason lies in a region that people have drained. QuorateRegionDown warns if that is down.
+          # The reason lies in a deploy, or in a region that people have drained. QuorateRegionDown warns if that is down.
           unless on (service) quorate_finding{kind="not-protected",planned="true"}
         for: 3m
         labels: { severity: page }
@@ -108,6 +114,7 @@ groups:
         expr: |
           min by (service, region) (quorate_region_verdict) < 0
           unless on (service, region) label_replace(quorate_finding{kind="fenced"}, "region", "$1", "subject", "(.*)")
+          unless on (service) (quorate_service_deploying > 0 and on (instance) quorate_state_age_seconds <= 30)
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -245,6 +245,17 @@ pub fn footnote(target: &Target, drain: Option<&v1::Drain>) -> String {
         .unwrap_or_default()
 }
 
+/// Whether the drain of somebody else outlasts an `undrain`.
+pub fn goes_on(consequences: Option<&v1::Consequences>) -> bool {
+    let mut remaining = consequences.into_iter().flat_map(|all| &all.remaining);
+    remaining.any(|hold| ["region-drain", "server-drain"].contains(&hold.kind.as_str()))
+}
+
+pub fn describe_lasting(target: &Target) -> String {
+    let (_, name) = target.words();
+    format!("{name} stays drained: one drain has ended, and another goes on\n")
+}
+
 pub fn describe_end(target: &Target, was_drained: bool, returning: &[String]) -> String {
     let (name, ready) = match target {
         Target::Region(name) => (name, "steady"),

@@ -4,42 +4,126 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::deploy;
+use crate::deploy::Deploy;
+use crate::selection::Selection;
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
-use quorate_client::output::{Screen, printable};
+use quorate_client::output::{Screen, printable, some_of};
 use quorate_client::revocations::KeptRevocations;
 use quorate_proto::v1::{self, ServiceVerdict};
 use quorate_rules::{human_duration, millis};
 
 /// What to freeze, and why.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  \
+#[command(
+    after_help = "Without SERVICE or --region, it freezes the whole cluster.\n\nExamples:\n  \
     quoratectl freeze app --reason 'database migration' --for 2h\n  \
-    quoratectl freeze app --reason deploy --for 15m -- ./deploy.sh\n  \
-    quoratectl freeze --reason 'provider maintenance'")]
+    quoratectl freeze app shop --reason deploy --for 15m -- ./deploy.sh\n  \
+    quoratectl freeze --region eu --reason deploy --for 15m -- ./deploy.sh\n  \
+    quoratectl freeze --reason 'provider maintenance'"
+)]
 pub struct FreezeArguments {
-    /// One service [default: the whole cluster]
-    service: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
     /// Why; every answer about the service shows it
     #[arg(long, value_name = "TEXT")]
     reason: String,
     /// End it after this time [default: only with `unfreeze`]
     #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration)]
     lasts: Option<Duration>,
-    /// Run this, wait until the service is up, and end the freeze. Somebody else's freeze stays
-    #[arg(last = true, value_name = "COMMAND", requires_all = ["service", "lasts"])]
+    /// Run this as a deploy, wait until the services are up, and end the freeze. Somebody else's freeze stays
+    #[arg(last = true, value_name = "COMMAND", requires_all = ["selection", "lasts"])]
     command: Vec<OsString>,
 }
 
 /// What to unfreeze.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  quoratectl unfreeze app\n  quoratectl unfreeze")]
+#[command(
+    after_help = "Without SERVICE or --region, it ends the freeze of the whole cluster. Services frozen by name then stay frozen.\n\n\
+    Examples:\n  quoratectl unfreeze app shop\n  quoratectl unfreeze --region eu\n  quoratectl unfreeze"
+)]
 pub struct UnfreezeArguments {
-    /// One service [default: the whole cluster; services frozen by name stay frozen]
-    service: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// What a command is about.
+pub(super) struct Scope {
+    /// Empty for the whole cluster.
+    pub services: Vec<String>,
+    /// Whether the answer has a list. That must not depend on how many services a region has.
+    is_list: bool,
+}
+
+impl Scope {
+    async fn of(selection: &Selection, session: &Session) -> Result<Self, Failure> {
+        let services = selection.names(session).await?;
+        let is_list = !services.is_empty() && selection.single().is_none();
+        Ok(Self { services, is_list })
+    }
+
+    pub fn subject(&self) -> String {
+        if self.services.is_empty() {
+            return "the cluster".to_owned();
+        }
+        printable(&some_of(&self.services))
+    }
+
+    pub fn json(&self, is_frozen: bool) -> Value {
+        if self.is_list {
+            json!({ "services": self.services, "frozen": is_frozen })
+        } else {
+            json!({ "service": self.services.first(), "frozen": is_frozen })
+        }
+    }
+
+    /// Makes one call for each service, or one with an empty name for the cluster. One failure does not keep the others from their call.
+    pub async fn change_each(
+        &self,
+        change: impl AsyncFn(String) -> Result<Option<v1::Consequences>, Failure>,
+    ) -> Result<Option<v1::Consequences>, Failure> {
+        if self.services.len() <= 1 {
+            return change(self.services.first().cloned().unwrap_or_default()).await;
+        }
+        let mut all: Option<v1::Consequences> = None;
+        let (mut changed, mut first_failure) = (vec![], None);
+        for service in &self.services {
+            match change(service.clone()).await {
+                Ok(own) => {
+                    changed.push(service.clone());
+                    if let Some(own) = own {
+                        append(all.get_or_insert_default(), own);
+                    }
+                }
+                Err(failure) => {
+                    let is_about_service = failure.exit == Exit::Refused;
+                    first_failure.get_or_insert(failure);
+                    if !is_about_service {
+                        break;
+                    }
+                }
+            }
+        }
+        match first_failure {
+            None => Ok(all),
+            Some(failure) if changed.is_empty() => Err(failure),
+            Some(mut failure) => {
+                failure.message += &format!("; it is done only for {}", some_of(&changed));
+                Err(failure)
+            }
+        }
+    }
+}
+
+fn append(all: &mut v1::Consequences, mut own: v1::Consequences) {
+    // Each answer names the freeze of the whole cluster.
+    own.remaining
+        .retain(|hold| hold.service.is_some() || !all.remaining.contains(hold));
+    all.ended.append(&mut own.ended);
+    all.remaining.append(&mut own.remaining);
+    all.moves.append(&mut own.moves);
 }
 
 pub async fn freeze(
@@ -48,23 +132,41 @@ pub async fn freeze(
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     let FreezeArguments {
-        service,
+        selection,
         reason,
         lasts,
         command,
     } = arguments;
-    let request = v1::FreezeRequest {
-        service: service.clone().unwrap_or_default(),
-        reason,
-        for_ms: lasts.map(millis),
-        only_own: !command.is_empty(),
-    };
-    if request.only_own {
-        return deploy::run(request, &command, session, screen).await;
+    let session = &session.keeping_connection();
+    let scope = Scope::of(&selection, session).await?;
+    if let Some(lasts) = lasts.filter(|_| !command.is_empty()) {
+        let deploy = Deploy {
+            scope,
+            reason,
+            lasts,
+            session,
+        };
+        return deploy.run(&command, screen).await;
     }
-    let frozen = session.call(Kind::Write, request, Admin::freeze).await?;
-    screen.report(frozen.consequences);
-    answer(service.as_deref(), true, lasts, screen)
+
+    let freeze = async |service| {
+        let request = v1::FreezeRequest {
+            service,
+            reason: reason.clone(),
+            for_ms: lasts.map(millis),
+            only_own: false,
+        };
+        let frozen = session.call(Kind::Write, request, Admin::freeze).await?;
+        Ok(frozen.consequences)
+    };
+    screen.report(scope.change_each(freeze).await?);
+    let time = lasts.map_or_else(String::new, |span| format!(" for {}", human_duration(span)));
+    screen.answer(&scope.json(true), |_| {
+        format!(
+            "{}: frozen, automatic switches stop{time}\n",
+            scope.subject()
+        )
+    })
 }
 
 pub async fn unfreeze(
@@ -72,21 +174,27 @@ pub async fn unfreeze(
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let service = arguments.service;
+    let session = &session.keeping_connection();
+    let scope = Scope::of(&arguments.selection, session).await?;
+    let is_cluster = scope.services.is_empty();
     // This confirms a restore, and one by hand runs on a node's machine, far from the CA.
-    if service.is_none() {
+    if is_cluster {
         let kept = KeptRevocations::beside(session.ca())?;
         kept.apply_after_restore(session, screen).await?;
     }
-    let request = v1::UnfreezeRequest {
-        service: service.clone().unwrap_or_default(),
-        only_own: false,
+    let unfreeze = async |service| {
+        let request = v1::UnfreezeRequest {
+            service,
+            only_own: false,
+        };
+        let unfrozen = session.call(Kind::Write, request, Admin::unfreeze).await?;
+        Ok(unfrozen.consequences)
     };
-    let unfrozen = session.call(Kind::Write, request, Admin::unfreeze).await?;
-    screen.report_only(unfrozen.consequences, |shown| {
+    screen.report_only(scope.change_each(unfreeze).await?, |shown| {
         shown.remaining.retain(|hold| hold.kind != "freeze")
     });
-    // The service and the cluster can be frozen at the same time.
+
+    // A service can have several freezes, and the cluster one more.
     let request = v1::ListVerdictsRequest {
         consistency: session.consistency(),
     };
@@ -95,29 +203,22 @@ pub async fn unfreeze(
         .await?
         .verdicts;
     let is_meant = |verdict: &&ServiceVerdict| {
-        service
-            .as_ref()
-            .is_none_or(|service| *service == verdict.service)
+        is_cluster || scope.services.binary_search(&verdict.service).is_ok()
     };
-    let frozen = verdicts
+    let frozen: Vec<_> = verdicts
         .iter()
         .filter(is_meant)
-        .filter_map(|verdict| Some((&verdict.service, verdict.frozen.as_ref()?)));
-    let frozen: String = frozen
-        .map(|(service, why)| describe(service, why))
+        .filter_map(|verdict| Some(describe(&verdict.service, verdict.frozen.as_ref()?)))
         .collect();
-    if frozen.is_empty() {
-        return answer(service.as_deref(), false, None, screen);
-    }
-    let cluster = if service.is_none() {
-        "the cluster: unfrozen, but not these services:\n"
+    let headline = if frozen.is_empty() {
+        format!("{}: unfrozen, automatic switches resume\n", scope.subject())
+    } else if is_cluster || frozen.len() < scope.services.len() {
+        format!("{}: unfrozen, but not these services:\n", scope.subject())
     } else {
-        ""
+        String::new()
     };
-    screen.answer(
-        &json!({ "service": service, "frozen": service.is_some() }),
-        |_| format!("{cluster}{frozen}"),
-    )
+    let answer = scope.json(!is_cluster && !frozen.is_empty());
+    screen.answer(&answer, |_| headline + &frozen.concat())
 }
 
 /// That a service is frozen, and how to end it.
@@ -129,25 +230,4 @@ pub fn describe(service: &str, why: &str) -> String {
     };
     let (service, why) = (printable(service), printable(why));
     format!("{service}: no automatic switches: {why}; `quoratectl unfreeze{whose}` ends that\n")
-}
-
-fn answer(
-    service: Option<&str>,
-    frozen: bool,
-    lasts: Option<Duration>,
-    screen: &mut Screen<'_>,
-) -> Result<Exit, Failure> {
-    let state = if frozen {
-        "frozen, automatic switches stop"
-    } else {
-        "unfrozen, automatic switches resume"
-    };
-    let subject = service.unwrap_or("the cluster");
-    screen.answer(
-        &json!({ "service": service, "frozen": frozen }),
-        |_| match lasts {
-            Some(span) => format!("{subject}: {state} for {}\n", human_duration(span)),
-            None => format!("{subject}: {state}\n"),
-        },
-    )
 }

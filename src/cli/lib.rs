@@ -129,7 +129,7 @@ enum Command {
     /// The addresses of all services, and their drains
     #[command(subcommand)]
     Server(server::Command),
-    /// Stops automatic switches of one service or of all
+    /// Stops automatic switches of some services or of all
     Freeze(freeze::FreezeArguments),
     /// Lets automatic switches resume
     Unfreeze(freeze::UnfreezeArguments),

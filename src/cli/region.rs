@@ -64,7 +64,12 @@ pub async fn run(
                 .await?;
             let moves = answer.consequences.iter().flat_map(|all| &all.moves);
             let moving: Vec<_> = moves.map(|coming| coming.service.clone()).collect();
+            let goes_on = drain::goes_on(answer.consequences.as_ref());
             screen.report(answer.consequences.take());
+            if goes_on {
+                let target = Target::Region(region.to_string());
+                return screen.answer(&answer, |_| drain::describe_lasting(&target));
+            }
             screen.answer(&answer, |answer| describe_undrain(&region, answer, &moving))
         }
     }

@@ -69,14 +69,14 @@ pub async fn run(
             let mut answer = session
                 .call(Kind::Write, request, Admin::undrain_server)
                 .await?;
+            let target = Target::Server(address.to_string());
+            let text = if drain::goes_on(answer.consequences.as_ref()) {
+                drain::describe_lasting(&target)
+            } else {
+                drain::describe_end(&target, answer.was_drained, &answer.returning)
+            };
             screen.report(answer.consequences.take());
-            screen.answer(&answer, |answer| {
-                drain::describe_end(
-                    &Target::Server(address.to_string()),
-                    answer.was_drained,
-                    &answer.returning,
-                )
-            })
+            screen.answer(&answer, |_| text)
         }
     }
 }

@@ -16,6 +16,7 @@ mod client;
 mod connect;
 mod controls;
 mod database;
+mod deploy;
 mod dns;
 mod dynamodb;
 mod flights;

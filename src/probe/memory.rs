@@ -82,6 +82,15 @@ impl Memory {
         }
     }
 
+    pub fn checks(&self) -> u64 {
+        self.checks
+    }
+
+    /// Forgets the bad checks that came after so many checks.
+    pub fn forgive_after(&mut self, checks: u64) {
+        self.bad.retain(|(check, _)| *check <= checks);
+    }
+
     pub fn reason(&self) -> &str {
         &self.reason
     }

@@ -85,6 +85,7 @@ mod tests {
             fall: 3,
             rise: 2,
             tolerance: None,
+            deploy: None,
         }
     }
 

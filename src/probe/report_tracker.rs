@@ -15,6 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use super::deploy::{DeployProgress, needed_passes};
 use super::memory::Memory;
 use super::streaks::Streaks;
 use quorate_rules::{
@@ -105,6 +106,7 @@ struct EndpointRuns {
     tolerance: Option<Tolerance>,
     memory: Memory,
     streaks: Streaks,
+    deploy: Option<Box<DeployProgress>>,
     /// The passes in a row since the node is blind, up to `rise`.
     blind_passes: u32,
     /// Whether enough failures have come since the last run of `rise` passes.
@@ -176,11 +178,48 @@ impl ReportTracker {
         runs.tolerance = endpoint.tolerance;
     }
 
+    /// Follows the deploys of an endpoint's service.
+    pub fn follow_deploy(&mut self, endpoint: &Endpoint, now: Instant) {
+        let Some(runs) = self.endpoints.get_mut(&endpoint.id) else {
+            return;
+        };
+        if let Some(watch) = endpoint.deploy {
+            let begin = || Box::new(DeployProgress::after(runs.memory.checks()));
+            let deploy = runs.deploy.get_or_insert_with(begin);
+            deploy.set_script_end(watch.script_end, now);
+        } else {
+            // A job may unfreeze without waiting for the nodes. An endpoint that still lapses keeps its record.
+            let run = runs.current.as_ref();
+            if run.is_some_and(|run| run.count >= needed_passes(runs.rise)) {
+                runs.forgive_deploy();
+            }
+            runs.deploy = None;
+        }
+        self.note_passes_after_script(endpoint.id);
+    }
+
+    /// Returns whether the self-check has changed.
+    fn note_passes_after_script(&mut self, id: EndpointId) -> bool {
+        let runs = self.endpoints.get(&id);
+        let index = runs.and_then(|runs| runs.deploy.as_ref()?.passed_after(runs.rise));
+        let passed = &mut self.self_check.passed_after_script;
+        if passed.get(&id).copied() == index {
+            return false;
+        }
+        if let Some(index) = index {
+            passed.insert(id, index);
+        } else {
+            passed.remove(&id);
+        }
+        true
+    }
+
     /// Removes an endpoint. No report says so: the state removed it first.
     pub fn remove(&mut self, id: EndpointId) {
         self.endpoints.remove(&id);
         self.overdue.remove(&id);
         self.self_check.troubles.remove(&id);
+        self.note_passes_after_script(id);
     }
 
     /// Drops the runs of an endpoint whose probe changed: they say nothing about the new probe.
@@ -345,6 +384,12 @@ impl ReportTracker {
         if self.sight_changed_at.is_some_and(|at| started < at) {
             return;
         }
+        if let Some(deploy) = &mut runs.deploy {
+            deploy.observe(observation.outcome, started);
+            if deploy.passed_after(runs.rise).is_some() {
+                runs.forgive_deploy();
+            }
+        }
         if self.blind_reason.is_none() || runs.blind_passes >= runs.rise {
             let thresholds = Thresholds {
                 fall: runs.fall,
@@ -360,23 +405,24 @@ impl ReportTracker {
         if runs.streaks.has_news() {
             self.with_streak_news.insert(id);
         }
+        self.is_urgent |= self.note_passes_after_script(id);
     }
 
-    /// Whether only some more passes stand between this node and an opinion on the endpoint.
+    /// Whether only some more passes stand between this node and an opinion on the endpoint, or the end of a deploy.
     ///
     /// That is not so in grey failure, where extra probes would only make runs of failures more likely.
     pub fn awaits_passes(&self, id: EndpointId) -> bool {
-        self.endpoints
-            .get(&id)
-            .is_some_and(|runs| match &runs.current {
-                None => true,
-                Some(run) => {
-                    run.outcome == Outcome::Pass
-                        && run.count < runs.rise
-                        && !runs.is_down
-                        && run.details.recent.lapses < 2
-                }
-            })
+        let Some(runs) = self.endpoints.get(&id) else {
+            return false;
+        };
+        let lacks_opinion = runs.current.as_ref().is_none_or(|run| {
+            run.outcome == Outcome::Pass
+                && run.count < runs.rise
+                && !runs.is_down
+                && run.details.recent.lapses < 2
+        });
+        let deploy = runs.deploy.as_ref();
+        lacks_opinion || deploy.is_some_and(|deploy| deploy.awaits_passes(runs.rise))
     }
 
     /// The last checks of each endpoint, oldest first.
@@ -590,6 +636,16 @@ impl ReportTracker {
 }
 
 impl EndpointRuns {
+    /// The restarts of a deploy are no grey failure. If they counted, two deploys in a row would move the traffic after the second.
+    fn forgive_deploy(&mut self) {
+        if let Some((deploy, run)) = self.deploy.as_ref().zip(self.current.as_mut())
+            && run.outcome == Outcome::Pass
+        {
+            self.memory.forgive_after(deploy.checks_before);
+            run.details.recent = self.memory.recent(self.tolerance);
+        }
+    }
+
     fn observe_blind(&mut self, observation: &Observation, now: Instant) {
         self.blind_passes = match observation.outcome {
             Outcome::Pass => self.blind_passes + 1,
@@ -691,6 +747,9 @@ impl EndpointRuns {
         self.current = None;
         self.ended.clear();
         self.memory = Memory::default();
+        if let Some(deploy) = &mut self.deploy {
+            deploy.checks_before = 0;
+        }
         self.blind_passes = 0;
         self.is_down = false;
     }

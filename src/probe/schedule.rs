@@ -4,7 +4,8 @@
 //! neither stops nor bunches them. A probe never waits for that of another endpoint.
 //!
 //! After a start, an endpoint is probed every second until it has passed often enough for an opinion. Otherwise a slow probe would keep
-//! its region from taking over for minutes. Failures are never hastened this way: the policy says how long an outage must last.
+//! its region from taking over for minutes. The same holds after the script of a deploy.
+//! Failures are never hastened this way: the policy says how long an outage must last.
 //!
 //! With `confirm` in the policy, every site probes faster from the first failure that one of them sees, until it is known whether
 //! the failure lasts:
@@ -193,12 +194,16 @@ impl Schedule {
         });
         for endpoint in named.values() {
             tracker.track(endpoint);
+            tracker.follow_deploy(endpoint, super::now());
         }
         drop(tracker);
 
         for (id, endpoint) in named {
             if let Some(slot) = self.slots.get_mut(&id) {
                 slot.endpoint = Arc::new(endpoint.clone());
+                if endpoint.deploy.is_some() {
+                    self.hasten(id);
+                }
             } else {
                 let (endpoint, now) = (Arc::new(endpoint.clone()), Instant::now());
                 let (service, region) = (endpoint.service.to_string(), endpoint.region.to_string());

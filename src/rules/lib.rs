@@ -69,7 +69,7 @@ pub use self::decision::rollout::{
 pub use self::decision::rules::{Rule, RuleResult, UnknownRule};
 pub use self::decision::sentence::Sentence;
 pub use self::decision::switch::{Inherited, Intent, Switch, SwitchStatus};
-pub use self::decision::target::TargetName;
+pub use self::decision::target::{DrainTarget, TargetName};
 pub use self::delivery::high_ttl::HighTtl;
 pub use self::delivery::record::{OutsideChange, Progress, RecordDelivery, RecordReport};
 pub use self::delivery::records::Delivery;
@@ -88,6 +88,7 @@ pub use self::log::audit::{
     AUDIT_LIMIT, Actor, Audit, AuditAction, AuditEntry, AuditOutcome, MembershipChange,
 };
 pub use self::log::command::{Action, Command, Position, Response};
+pub use self::log::deploy::{Deploy, DeployId, DeployStage};
 pub use self::log::holds::{Deadline, Drain, Freeze};
 pub use self::log::notice::{GroupKind, NoticeChange, Occasion, Topic};
 pub use self::log::refusal::Refusal;
@@ -139,9 +140,9 @@ pub use self::reports::dns::{DnsReply, DnsRound};
 pub use self::reports::gate::GateSample;
 pub use self::reports::heartbeat_trail::ArrivedHeartbeat;
 pub use self::reports::node::{
-    ActionChecks, Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, DnsOpinion, ENDPOINTS_LIMIT,
-    Endpoint, LinkFault, NAMED_SERVICES_LIMIT, Observation, Outcome, REASON_LIMIT, REPORT_LIMIT,
-    RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT,
+    ActionChecks, Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, DeployWatch, DnsOpinion,
+    ENDPOINTS_LIMIT, Endpoint, LinkFault, NAMED_SERVICES_LIMIT, Observation, Outcome, REASON_LIMIT,
+    REPORT_LIMIT, RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT,
     TROUBLES_LIMIT, ZONES_LIMIT, clean,
 };
 pub use self::reports::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};

@@ -56,6 +56,8 @@ sabotages! {
     DecidedIsDone = "decided-is-done",
     /// The death of a drained region counts as any other.
     RingForDrained = "ring-for-drained",
+    /// Every outage during a deploy is planned work.
+    DeploysHideOutages = "deploys-hide-outages",
     /// The way home is advised also after a person has moved the traffic.
     AlwaysAdviseHome = "always-advise-home",
     /// A leader that cannot write goes on leading.

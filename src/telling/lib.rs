@@ -49,6 +49,7 @@ pub use self::incident::periods::Availability;
 pub use self::incident::waves::{DeadTarget, Wave};
 pub use self::notices::book::{Audience, CHANNELS_LIMIT, Notice, Notices, Route, Summary};
 pub use self::state::ClusterState;
+pub use self::status::deploy::deploy_explains_harm;
 pub use self::status::drain::{DrainHold, DrainProgress};
 pub use self::status::explain::Explanation;
 pub use self::status::forecast::RuleForecast;

@@ -40,6 +40,9 @@ async fn a_pipeline_applies_and_rolls_out_and_nothing_else() {
         "freeze app --reason storm --for 61m",
         "freeze --reason storm --for 1m",
         "unfreeze",
+        "freeze app --reason storm --for 61m -- true",
+        "region drain us-east-1 --reason deploy",
+        "region drain us-east-1 --reason deploy --for 61m",
     ] {
         pipeline(line).await.ends(7).complains("a pipeline may");
     }

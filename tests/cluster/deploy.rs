@@ -39,15 +39,22 @@ async fn a_deploy_holds_failover_for_its_own_time_only() {
     assert!(!is_frozen());
     assert_eq!((deploy("exit 9").exit, is_frozen()), (1, false));
 
-    // An operator's freeze outlasts a deploy, and one that would end sooner keeps it from beginning.
-    cluster.ctl(&["freeze", "app", "--reason=migration"]).ok();
-    assert_eq!((deploy("true").exit, is_frozen()), (0, true));
+    // A second job with the same certificate comes and goes, and the first keeps its freeze.
+    fs::remove_file(&done).unwrap();
+    std::thread::scope(|scope| {
+        let running = scope.spawn(|| deploy(&script));
+        until("the freeze", SOON, || is_frozen().then_some(()));
+        let second = (deploy("true").exit, is_frozen());
+        fs::write(&done, "").unwrap();
+        assert_eq!((second, running.join().unwrap().exit), ((0, true), 0));
+    });
+    assert!(!is_frozen());
+
+    // An operator's freeze outlasts a deploy, even if it is the shorter one.
     cluster
         .ctl(&["freeze", "app", "--reason=short", "--for=4m"])
         .ok();
-    fs::remove_file(&done).unwrap();
-    let refused = deploy(&format!("touch {}", done.display()));
-    assert_eq!((refused.exit, done.exists()), (3, false));
+    assert_eq!((deploy("true").exit, is_frozen()), (0, true));
     cluster.ctl(&["unfreeze", "app"]).ok();
     cluster.check_switches(&["adopt"]);
 

@@ -44,6 +44,7 @@ fn endpoint(id: u32) -> Endpoint {
         fall: 3,
         rise: 2,
         tolerance: None,
+        deploy: None,
     }
 }
 
@@ -620,4 +621,33 @@ fn a_report_builds_on_an_unanswered_one_and_the_end_of_a_streak_outlasts_its_los
     node.tracker.on_accepted(4);
     node.tracker.on_refused(5, 4);
     assert_eq!(send(&mut node), (None, vec![]), "the state has the end");
+}
+
+#[test]
+fn only_passes_in_a_row_that_began_after_the_script_end_a_deploy() {
+    let mut node = Node::new(1);
+    let earlier = node.now;
+    node.now += Duration::from_millis(1);
+    let deployed = Endpoint {
+        deploy: Some(quorate::rules::DeployWatch {
+            script_end: Some(7),
+        }),
+        ..endpoint(0)
+    };
+    node.tracker.follow_deploy(&deployed, node.now);
+    let passed_after = |node: &mut Node| {
+        let check = node.tracker.next_report(node.now, true).self_check?;
+        check.passed_after_script.get(&EndpointId(0)).copied()
+    };
+
+    node.tracker
+        .observe(EndpointId(0), Observation::pass(), earlier, node.now);
+    node.observe(0, "PP");
+    assert_eq!(passed_after(&mut node), None);
+    node.observe(0, "FPP");
+    assert_eq!(passed_after(&mut node), None);
+    node.observe(0, "P");
+    assert_eq!(passed_after(&mut node), Some(7));
+    node.observe(0, "F");
+    assert_eq!(passed_after(&mut node), None);
 }

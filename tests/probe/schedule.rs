@@ -38,6 +38,7 @@ fn endpoint(id: u32, server: &Server, timeout: Duration) -> Endpoint {
         fall: 3,
         rise: 2,
         tolerance: None,
+        deploy: None,
     }
 }
 

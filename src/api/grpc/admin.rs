@@ -12,6 +12,7 @@ use super::{answers, audit, drains, parse, provider_test, providers};
 use crate::cluster::{Cluster, ClusterError};
 use crate::convert::{self, texts};
 use crate::lease_holders::LeaseHolders;
+use crate::operations::deploy::BeginDeploy;
 use crate::operations::drain::StartDrain;
 use crate::operations::freeze::StartFreeze;
 use crate::operations::home::SwitchHome;
@@ -22,7 +23,7 @@ use crate::operations::{Caller, Change, Operations};
 use crate::reads::encode_state;
 use quorate_proto::v1::admin_service_server::AdminService;
 use quorate_proto::{Messages, Reply, v1};
-use quorate_rules::{Epoch, Intervention, ServiceName, millis};
+use quorate_rules::{DeployId, Epoch, Intervention, ServiceName, millis};
 use quorate_telling::ClusterState;
 
 /// The server.
@@ -359,6 +360,32 @@ impl AdminService for Admin {
         Ok(Response::new(v1::UnfreezeResponse {
             consequences: answers::consequences(change.consequences),
         }))
+    }
+
+    async fn begin_deploy(
+        &self,
+        request: Request<v1::BeginDeployRequest>,
+    ) -> Reply<v1::BeginDeployResponse> {
+        let (caller, request) = split_caller(request)?;
+        let deploy = BeginDeploy {
+            services: parse::names("services", &request.services)?,
+            id: DeployId(request.id),
+            reason: request.reason,
+            lasts: Duration::from_millis(request.for_ms),
+        };
+        self.operations.begin_deploy(&caller, deploy).await?;
+        Ok(Response::new(v1::BeginDeployResponse {}))
+    }
+
+    async fn finish_deploy(
+        &self,
+        request: Request<v1::FinishDeployRequest>,
+    ) -> Reply<v1::FinishDeployResponse> {
+        let (caller, request) = split_caller(request)?;
+        let services = parse::names("services", &request.services)?;
+        let id = DeployId(request.id);
+        let progress = self.operations.finish_deploy(&caller, services, id).await?;
+        Ok(Response::new(answers::deploy_progress(progress)))
     }
 
     async fn drain_region(

@@ -2,6 +2,7 @@
 
 use crate::convert::{self, texts};
 use crate::operations::consequences::Consequences;
+use crate::operations::deploy::{DamagedService, DeployProgress};
 use crate::operations::drain::{DrainStatus, DrainedService};
 use crate::operations::drill::{DrillEvent, DrillReport};
 use crate::operations::failover_time::FailoverTime;
@@ -162,6 +163,21 @@ pub(super) fn homecoming(switch: HomeSwitch) -> v1::Homecoming {
         epoch: switch.epoch.map(|epoch| epoch.0),
         runs_steps: switch.runs_steps,
         pauses_writes: switch.pauses_writes,
+    }
+}
+
+pub(super) fn deploy_progress(progress: DeployProgress) -> v1::FinishDeployResponse {
+    let damaged = |damaged: DamagedService| v1::DamagedService {
+        service: damaged.service.to_string(),
+        down: texts(damaged.down),
+        had_traffic: damaged.had_traffic,
+    };
+    v1::FinishDeployResponse {
+        waiting: texts(progress.waiting),
+        lapsed: texts(progress.lapsed),
+        damaged: progress.damaged.into_iter().map(damaged).collect(),
+        frozen: texts(progress.frozen),
+        consequences: consequences(progress.consequences),
     }
 }
 

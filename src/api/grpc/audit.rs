@@ -50,7 +50,9 @@ pub fn page(
     let wanted = |entry: &&AuditEntry| {
         (*before_index == 0 || entry.at.index < *before_index)
             && entry.at.wall >= *since_wall_ms
-            && (service.is_none() || entry.action.service() == service.as_ref())
+            && service
+                .as_ref()
+                .is_none_or(|name| entry.action.services().any(|own| own == name))
     };
     let mut wanted = state.audit().entries.iter().rev().filter(wanted);
     let entries: Vec<_> = wanted.by_ref().take(limit).map(entry).collect();

@@ -57,13 +57,14 @@ pub fn access(path: &str) -> Option<Access> {
         ) => Permission::Read.roles(),
         (
             "quorate.v1.AdminService",
-            "StartSwitch" | "DrainRegion" | "UndrainRegion" | "DrainServer" | "UndrainServer"
-            | "SwitchHome" | "TransferLeadership" | "CheckProviders" | "TestChannels"
+            "StartSwitch" | "SwitchHome" | "TransferLeadership" | "CheckProviders" | "TestChannels"
             | "ApproveSwitch" | "RetryStep" | "SkipStep" | "HoldVersion",
         ) => Permission::Operate.roles(),
         (
             "quorate.v1.AdminService",
-            "StartRollout" | "PauseRollout" | "AbortSwitch" | "Drill" | "Freeze" | "Unfreeze",
+            "StartRollout" | "PauseRollout" | "AbortSwitch" | "Drill" | "Freeze" | "Unfreeze"
+            | "BeginDeploy" | "FinishDeploy" | "DrainRegion" | "UndrainRegion" | "DrainServer"
+            | "UndrainServer",
         ) => Permission::Deploy.roles(),
         (
             "quorate.v1.AdminService",

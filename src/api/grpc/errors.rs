@@ -142,6 +142,8 @@ pub fn refused(refusal: Refusal) -> Status {
         Refusal::ActiveActive(_) => forbidden("ACTIVE_ACTIVE"),
         Refusal::RestoreUnconfirmed => forbidden("RESTORE_UNCONFIRMED"),
         Refusal::FrozenByOther { .. } => forbidden("FROZEN_BY_OTHER"),
+        Refusal::DrainedByOther { .. } => forbidden("DRAINED_BY_OTHER"),
+        Refusal::TooManyJobs => forbidden("TOO_MANY_JOBS"),
         Refusal::Steps(_) => forbidden("STEPS"),
         Refusal::WatchdogCommand(WatchdogRefusal::NotListed(..)) => {
             status(Code::NotFound, "NO_WATCHDOG", message, [])

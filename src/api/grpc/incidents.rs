@@ -61,9 +61,10 @@ pub(super) fn get(
         moves.map(last_intervention).fold(ended.wall, u64::max)
     });
     let belongs = |entry: &&AuditEntry| {
-        let service = entry.action.service();
         (from..=until).contains(&entry.at.wall)
-            && service.is_none_or(|name| incident.services.contains_key(name))
+            && entry
+                .action
+                .concerns(|name| incident.services.contains_key(name))
     };
     let log = state.audit();
     let actions = || log.entries.iter().filter(belongs);
@@ -103,7 +104,7 @@ fn concerns(state: &ClusterState, incident: &Incident, action: &AuditAction) -> 
         AuditAction::DrainServer { address, .. } | AuditAction::UndrainServer { address } => {
             Target::Server(*address)
         }
-        _ => return action.service().is_none_or(is_hit),
+        _ => return action.concerns(is_hit),
     };
     // What no file has any more may have been theirs.
     let mut owners = target.services(state).peekable();

@@ -13,6 +13,7 @@ use quorate_proto::v1::{MemberHealth, MemberStatus, ReadInfo};
 use quorate_rules::{Phase, Sabotage, ServiceState, Verdict};
 use quorate_telling::{
     ClusterState, Condition, DrainProgress, FailoverStatus, Finding, FindingKind,
+    deploy_explains_harm,
 };
 
 /// The lines of each gauge. The format wants them together.
@@ -260,6 +261,10 @@ fn service_gauges(
     for (metric, set) in [
         ("quorate_service_switch_open", has(FindingKind::SWITCH)),
         ("quorate_service_frozen", status.frozen.is_some()),
+        (
+            "quorate_service_deploying",
+            deploy_explains_harm(state, service),
+        ),
         ("quorate_service_blocked", has_leader && is_blocked),
         (
             "quorate_service_observe_only",

@@ -188,6 +188,11 @@ pub const METRICS: &[(&str, &str, &str)] = &[
         "1 after three automatic switches within an hour, and while a server flaps",
     ),
     (
+        "quorate_service_deploying",
+        "service",
+        "1 while failures are the planned work of a deploy",
+    ),
+    (
         "quorate_service_frozen",
         "service",
         "1 while automatic switches are frozen",

@@ -1,16 +1,21 @@
 //! Who asks for an operation, and which roles may.
 
+use std::time::Duration;
+
 use super::error::OperationError;
 use quorate_base::tls::{Identity, Role};
 use quorate_rules::{Actor, NodeId};
+
+/// A pipeline that dies leaves its freeze or its drain for this long at most.
+const LONGEST_HOLD_OF_PIPELINE: Duration = Duration::from_hours(1);
 
 /// A group of operations that the same roles may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Permission {
     Read,
-    /// Switches, drains, approvals, and the watchdogs' fence.
+    /// Switches, approvals, and the watchdogs' fence.
     Operate,
-    /// What a deploy needs: rollouts, freezes and drills.
+    /// What a deploy needs: rollouts, freezes, drains and drills.
     Deploy,
     ChangeServices,
     /// Members, certificates and the cluster version.
@@ -52,6 +57,22 @@ impl Caller {
             Self::Person { role, .. } => *role,
             Self::Node(_) => Role::Viewer,
         }
+    }
+
+    /// A pipeline's hold must end by itself.
+    pub(super) fn check_hold_time(
+        &self,
+        lasts: Option<Duration>,
+        verb: &str,
+    ) -> Result<(), OperationError> {
+        let is_bounded = lasts.is_some_and(|lasts| lasts <= LONGEST_HOLD_OF_PIPELINE);
+        if self.role() == Role::Pipeline && !is_bounded {
+            let why = format!(
+                "a pipeline may {verb} for an hour at most: give --for, such as `--for 15m`"
+            );
+            return Err(OperationError::Denied(why));
+        }
+        Ok(())
     }
 
     /// Checks the role. Returns the caller as the audit log names it, which every proposal needs.

@@ -10,7 +10,8 @@ use super::holds::{self, Hold, HoldKind};
 use crate::cluster::{Cluster, ClusterError, Consistency};
 use quorate_base::runtime::unix_time;
 use quorate_rules::{
-    Action, Cause, Command, Intent, Position, Refusal, Response, ServiceName, ServiceState, millis,
+    Action, Cause, Command, DrainTarget, Intent, Position, Refusal, Response, ServiceName,
+    ServiceState, millis,
 };
 use quorate_telling::{ClusterState, ComingMove};
 
@@ -31,6 +32,12 @@ pub struct Consequences {
 }
 
 impl Consequences {
+    /// Whether the drain of another job outlasts the end of a drain.
+    pub(super) fn leaves_drain(&self) -> bool {
+        let mut kinds = self.remaining.iter().map(|hold| hold.kind);
+        kinds.any(|kind| matches!(kind, HoldKind::RegionDrain | HoldKind::ServerDrain))
+    }
+
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -161,17 +168,29 @@ fn only_service(action: &Action) -> Option<&ServiceName> {
     }
 }
 
-/// Spares the copies of services that an action on the whole cluster cannot change.
-fn concerns(state: &ClusterState, action: &Action, service: &ServiceState) -> bool {
-    let config = service.config();
+/// What the action drains or undrains.
+fn drain_target(action: &Action) -> Option<DrainTarget> {
     match action {
         Action::Drain { region, .. } | Action::Undrain { region } => {
-            config.region(region).is_some()
+            Some(DrainTarget::Region(region.clone()))
         }
-        Action::DrainServer { address, .. } | Action::UndrainServer { address } => config
-            .regions
-            .iter()
-            .any(|region| region.has_address(*address)),
+        Action::DrainServer { address, .. } | Action::UndrainServer { address } => {
+            Some(DrainTarget::Server(*address))
+        }
+        Action::DrainOwn { target, .. } | Action::UndrainOwn { target, .. } => Some(target.clone()),
+        _ => None,
+    }
+}
+
+/// Spares the copies of services that an action on the whole cluster cannot change.
+fn concerns(state: &ClusterState, action: &Action, service: &ServiceState) -> bool {
+    if let Some(target) = drain_target(action) {
+        return service.config().regions.iter().any(|region| match &target {
+            DrainTarget::Region(name) => region.name == *name,
+            DrainTarget::Server(address) => region.has_address(*address),
+        });
+    }
+    match action {
         Action::Freeze { service: None, .. } => service.pending().is_some(),
         Action::Unfreeze { service: None } => state.checks(service).why_frozen().is_some(),
         Action::RaiseVersion(next) => next.number > state.version().number,
@@ -183,9 +202,16 @@ fn of_cluster(mut copy: ClusterState, action: &Action) -> Consequences {
     let before = holds::of_cluster(&copy);
     // This copy refuses what names a service. That changes no hold of the cluster.
     let _ = rehearse(&mut copy, action.clone());
+    let mut remaining = vec![];
+    if lifts_hold(action) {
+        remaining.extend(holds::cluster_freeze(&copy));
+        let undrained = drain_target(action).map(|target| target.to_string());
+        let drains = holds::drains(&copy, None).into_iter();
+        remaining.extend(drains.filter(|drain| drain.subject == undrained));
+    }
     Consequences {
         ended: holds::ended(before, &holds::of_cluster(&copy)),
-        remaining: Vec::from_iter(holds::cluster_freeze(&copy).filter(|_| lifts_hold(action))),
+        remaining,
         moves: vec![],
     }
 }
@@ -318,6 +344,7 @@ fn lifts_hold(action: &Action) -> bool {
             | Action::UnfreezeOwn { .. }
             | Action::Undrain { .. }
             | Action::UndrainServer { .. }
+            | Action::UndrainOwn { .. }
     )
 }
 
@@ -338,6 +365,15 @@ fn timed_end(action: &Action) -> Option<(Action, Duration)> {
             Action::UnfreezeOwn {
                 service: service.clone(),
                 by: freeze.by.clone(),
+            },
+            *lasts,
+        )),
+        Action::DrainOwn {
+            target, by, lasts, ..
+        } => Some((
+            Action::UndrainOwn {
+                target: target.clone(),
+                by: by.clone(),
             },
             *lasts,
         )),

@@ -3,11 +3,16 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use super::caller::Caller;
 use super::consequences::{Consequences, foresee, rehearse};
 use super::context::Operations;
 use super::error::OperationError;
+use super::input::{hold_duration, required_reason};
 use crate::cluster::Consistency;
-use quorate_rules::{Action, Actor, Placement, Refusal, RegionName, ServiceName, ServiceState};
+use quorate_base::tls::Role;
+use quorate_rules::{
+    Action, Actor, DrainTarget, Placement, Refusal, RegionName, ServiceName, ServiceState,
+};
 use quorate_telling::{ClusterState, Describe, DrainProgress};
 
 #[derive(Debug, Clone)]
@@ -53,6 +58,58 @@ pub(crate) enum Target<'a> {
 }
 
 impl Operations {
+    /// A pipeline adds a drain of its own. A person's replaces that of other people.
+    pub(super) async fn drain_action(
+        &self,
+        caller: &Caller,
+        target: DrainTarget,
+        request: &StartDrain,
+    ) -> Result<Action, OperationError> {
+        self.cluster.redirect_to_leader()?;
+        let (by, reason) = (caller.name(), required_reason(request.reason.clone())?);
+        let lasts = hold_duration(request.lasts)?;
+        caller.check_hold_time(lasts, "drain")?;
+        if let (Role::Pipeline, Some(lasts)) = (caller.role(), lasts) {
+            self.require_deploys().await?;
+            return Ok(Action::DrainOwn {
+                target,
+                by,
+                reason,
+                lasts,
+            });
+        }
+        Ok(match target {
+            DrainTarget::Region(region) => Action::Drain {
+                region,
+                by,
+                reason,
+                lasts,
+            },
+            DrainTarget::Server(address) => Action::DrainServer {
+                address,
+                by,
+                reason,
+                lasts,
+            },
+        })
+    }
+
+    pub(super) async fn undrain_action(
+        &self,
+        caller: &Caller,
+        target: DrainTarget,
+    ) -> Result<Action, OperationError> {
+        if caller.role() == Role::Pipeline {
+            self.require_deploys().await?;
+            let by = caller.name();
+            return Ok(Action::UndrainOwn { target, by });
+        }
+        Ok(match target {
+            DrainTarget::Region(region) => Action::Undrain { region },
+            DrainTarget::Server(address) => Action::UndrainServer { address },
+        })
+    }
+
     pub(super) async fn drain(
         &self,
         by: Actor,

@@ -5,9 +5,8 @@ use super::consequences::Consequences;
 use super::context::Operations;
 use super::drain::{DrainPlan, StartDrain, Target};
 use super::error::OperationError;
-use super::input::{hold_duration, required_reason};
 use crate::cluster::Consistency;
-use quorate_rules::{Action, Failback, RegionName, ServiceName};
+use quorate_rules::{Action, DrainTarget, Failback, RegionName, ServiceName};
 use quorate_telling::ClusterState;
 
 #[derive(Debug, Clone)]
@@ -27,14 +26,9 @@ impl Operations {
         region: RegionName,
         request: StartDrain,
     ) -> Result<DrainPlan, OperationError> {
-        let by = caller.authorise(Permission::Operate)?;
-        self.cluster.redirect_to_leader()?;
-        let action = Action::Drain {
-            region: region.clone(),
-            by: by.name.clone(),
-            reason: required_reason(request.reason)?,
-            lasts: hold_duration(request.lasts)?,
-        };
+        let by = caller.authorise(Permission::Deploy)?;
+        let target = DrainTarget::Region(region.clone());
+        let action = self.drain_action(caller, target, &request).await?;
         let plan =
             move |state: &ClusterState, drain: &Action| Target::Region(&region).plan(state, drain);
         self.drain(by, action, request.plan_only, plan).await
@@ -45,17 +39,20 @@ impl Operations {
         caller: &Caller,
         region: RegionName,
     ) -> Result<UndrainedRegion, OperationError> {
-        let by = caller.authorise(Permission::Operate)?;
+        let by = caller.authorise(Permission::Deploy)?;
         let name = region.clone();
         let look = move |state: &ClusterState| absent_services(state, &name);
-        let ((returning, mut staying_away), _) = self
+        let ((mut returning, mut staying_away), _) = self
             .cluster
             .read_all(Consistency::Linearizable, look)
             .await?;
-        let undrain = Action::Undrain {
-            region: region.clone(),
-        };
+        let target = DrainTarget::Region(region.clone());
+        let undrain = self.undrain_action(caller, target).await?;
         let change = self.change(by, undrain).await?;
+        if change.consequences.leaves_drain() {
+            returning.clear();
+            staying_away.clear();
+        }
 
         // A service whose traffic is in a dead or drained region comes at once, whatever its policy says.
         for (service, coming) in &change.consequences.moves {

@@ -7,9 +7,8 @@ use super::consequences::Consequences;
 use super::context::Operations;
 use super::drain::{DrainPlan, StartDrain, Target};
 use super::error::OperationError;
-use super::input::{hold_duration, required_reason};
 use crate::cluster::Consistency;
-use quorate_rules::{Action, ServiceName, ServiceState};
+use quorate_rules::{Action, DrainTarget, ServiceName, ServiceState};
 use quorate_telling::ClusterState;
 
 #[derive(Debug, Clone)]
@@ -27,14 +26,9 @@ impl Operations {
         address: IpAddr,
         request: StartDrain,
     ) -> Result<DrainPlan, OperationError> {
-        let by = caller.authorise(Permission::Operate)?;
-        self.cluster.redirect_to_leader()?;
-        let action = Action::DrainServer {
-            address,
-            by: by.name.clone(),
-            reason: required_reason(request.reason)?,
-            lasts: hold_duration(request.lasts)?,
-        };
+        let by = caller.authorise(Permission::Deploy)?;
+        let target = DrainTarget::Server(address);
+        let action = self.drain_action(caller, target, &request).await?;
         let look = move |state: &ClusterState| warnings(state, address);
         let (warnings, _) = self
             .cluster
@@ -51,7 +45,7 @@ impl Operations {
         caller: &Caller,
         address: IpAddr,
     ) -> Result<UndrainedServer, OperationError> {
-        let by = caller.authorise(Permission::Operate)?;
+        let by = caller.authorise(Permission::Deploy)?;
         let leaves_it_out = move |service: &&ServiceState| {
             !service.is_only_observed()
                 && service
@@ -64,11 +58,15 @@ impl Operations {
                 .map(|service| service.config().name.clone())
                 .collect()
         };
-        let (returning, _) = self
+        let (mut returning, _) = self
             .cluster
             .read_all(Consistency::Linearizable, look)
             .await?;
-        let change = self.change(by, Action::UndrainServer { address }).await?;
+        let undrain = self.undrain_action(caller, DrainTarget::Server(address));
+        let change = self.change(by, undrain.await?).await?;
+        if change.consequences.leaves_drain() {
+            returning.clear();
+        }
         Ok(UndrainedServer {
             was_drained: !change.is_unchanged,
             returning,

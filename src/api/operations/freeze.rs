@@ -1,4 +1,4 @@
-//! Stops automatic switches, and allows them again. A pipeline may only hold one service for a time, and lift its own hold.
+//! Stops automatic switches, and allows them again. A pipeline may only hold named services for a time, and lift its own hold.
 
 use std::time::Duration;
 
@@ -8,9 +8,6 @@ use super::error::OperationError;
 use super::input::{hold_duration, required_reason};
 use quorate_base::tls::Role;
 use quorate_rules::{Action, Freeze, ServiceName};
-
-/// A pipeline that dies leaves its service without failover for this long at most.
-const LONGEST_OF_PIPELINE: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Clone)]
 pub struct StartFreeze {
@@ -38,12 +35,11 @@ impl Operations {
         };
         let lasts = hold_duration(request.lasts)?;
         let is_pipeline = caller.role() == Role::Pipeline;
-        let is_bounded =
-            service.is_some() && lasts.is_some_and(|lasts| lasts <= LONGEST_OF_PIPELINE);
-        if is_pipeline && !is_bounded {
-            let why = "a pipeline may freeze only one service, for an hour at most: give SERVICE and --for";
+        if is_pipeline && service.is_none() {
+            let why = "a pipeline may not freeze the whole cluster: give SERVICE or --region";
             return Err(OperationError::Denied(why.to_owned()));
         }
+        caller.check_hold_time(lasts, "freeze")?;
 
         let action = match (request.only_own || is_pipeline, lasts) {
             (true, Some(lasts)) => Action::FreezeOwn {
@@ -74,7 +70,7 @@ impl Operations {
         let by = caller.authorise(Permission::Deploy)?;
         let is_pipeline = caller.role() == Role::Pipeline;
         if is_pipeline && service.is_none() {
-            let why = "a pipeline may end only its own freeze of one service: give SERVICE";
+            let why = "a pipeline may end only its own freezes: give SERVICE or --region";
             return Err(OperationError::Denied(why.to_owned()));
         }
 

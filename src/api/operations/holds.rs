@@ -1,8 +1,8 @@
 //! The holds of a state, as lists that can be compared. A hold is what people have set up to keep traffic from moving freely.
 
 use quorate_rules::{
-    DriftPolicy, Freeze, NextMove, OutsideChange, Placement, RolloutStatus, Rule, ServiceName,
-    ServiceState, StepHold, StepWait, TargetName, Window, instant,
+    Deploy, DriftPolicy, Freeze, NextMove, OutsideChange, Placement, RolloutStatus, Rule,
+    ServiceName, ServiceState, StepHold, StepWait, TargetName, Window, instant,
 };
 use quorate_telling::ClusterState;
 
@@ -56,7 +56,7 @@ pub(super) fn of_cluster(state: &ClusterState) -> Vec<Hold> {
 
 /// Those that belong to the service alone.
 pub(super) fn of_service(state: &ClusterState, service: &ServiceState) -> Vec<Hold> {
-    let mut holds = Vec::from_iter(service_freeze(service));
+    let mut holds: Vec<_> = service_freezes(service).collect();
     let windows = service.config().policy.windows.iter();
     holds.extend(windows.map(|each| window(state, service, each)));
 
@@ -126,8 +126,7 @@ pub(super) fn cluster_freeze(state: &ClusterState) -> Option<Hold> {
 pub(super) fn in_force(state: &ClusterState, service: &ServiceState) -> Vec<Hold> {
     let windows = service.config().policy.windows.iter();
     let open = windows.filter(|each| each.open_at(state.wall()).is_some());
-    service_freeze(service)
-        .into_iter()
+    service_freezes(service)
         .chain(open.map(|each| window(state, service, each)))
         .collect()
 }
@@ -172,9 +171,10 @@ pub(super) fn blocking_rule(state: &ClusterState, service: &ServiceState) -> Opt
 
 /// The holds of `before` that `after` lacks, or has in another form.
 pub(super) fn ended(mut before: Vec<Hold>, after: &[Hold]) -> Vec<Hold> {
+    let added: Vec<_> = after.iter().filter(|new| !before.contains(new)).collect();
     before.retain(|hold| !after.contains(hold));
     for old in &mut before {
-        let successor = after
+        let successor = added
             .iter()
             .find(|new| new.kind == old.kind && new.subject == old.subject);
         old.replaced_by = successor.map(|new| new.detail.clone());
@@ -182,8 +182,12 @@ pub(super) fn ended(mut before: Vec<Hold>, after: &[Hold]) -> Vec<Hold> {
     before
 }
 
-fn service_freeze(service: &ServiceState) -> Option<Hold> {
-    Some(freeze(Some(service), service.frozen()?))
+fn service_freezes(service: &ServiceState) -> impl Iterator<Item = Hold> {
+    service.freezes().map(|each| freeze(Some(service), each))
+}
+
+pub(super) fn of_deploy(service: &ServiceState, deploy: &Deploy) -> Hold {
+    freeze(Some(service), &deploy.freeze)
 }
 
 fn freeze(service: Option<&ServiceState>, Freeze { by, reason, until }: &Freeze) -> Hold {

@@ -14,6 +14,7 @@
 mod caller;
 pub mod consequences;
 mod context;
+pub mod deploy;
 pub mod drain;
 pub mod drain_region;
 pub mod drain_server;

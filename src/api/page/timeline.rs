@@ -116,7 +116,7 @@ pub(super) fn events(
         .iter()
         .rev()
         .filter(is_new)
-        .filter(|entry| entry.action.service().is_none_or(is_wanted))
+        .filter(|entry| entry.action.concerns(is_wanted))
         .take(limit)
     {
         let service = entry.action.service().cloned();

@@ -46,6 +46,8 @@ impl WatchList {
             | Action::Undrain { .. }
             | Action::DrainServer { .. }
             | Action::UndrainServer { .. }
+            | Action::DrainOwn { .. }
+            | Action::UndrainOwn { .. }
             | Action::RaiseVersion(_) => {
                 (self.next_sweep, self.next_full_sweep) = Default::default()
             }

@@ -179,7 +179,7 @@ impl Checks<'_> {
 
     fn frozen(&self) -> RuleResult {
         let frozen = self.why_frozen();
-        let freezes = self.service.frozen().into_iter().chain(&self.holds.freeze);
+        let freezes = self.service.freezes().chain(&self.holds.freeze);
         let ends: Option<Vec<_>> = freezes.map(|freeze| Some(freeze.until?.at)).collect();
         RuleResult {
             clears_at: ends.into_iter().flatten().max(),

@@ -53,3 +53,19 @@ impl fmt::Display for TargetName {
         }
     }
 }
+
+/// What is drained: the regions of one name, or one address, in all services.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DrainTarget {
+    Region(RegionName),
+    Server(IpAddr),
+}
+
+impl fmt::Display for DrainTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Region(name) => name.fmt(f),
+            Self::Server(address) => address.fmt(f),
+        }
+    }
+}

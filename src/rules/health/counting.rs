@@ -37,7 +37,7 @@ impl<'a> ServiceHealth<'a> {
 
     /// Counts how each site saw the region last. An opinion changes only after several equal results; this shows earlier that a
     /// region is coming back, or that a candidate begins to fail.
-    pub(crate) fn latest_results(&self, region: &RegionName) -> Tally {
+    pub fn latest_results(&self, region: &RegionName) -> Tally {
         self.electorate.tally_nodes(Quorum::Majority, |node| {
             self.opinion_of(node, region, LoggedRun::latest)
         })

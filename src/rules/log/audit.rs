@@ -8,7 +8,7 @@
 //! What is absent on purpose: reads, automatic switches (those have their own evidence), and calls that a
 //! certificate has no right to make. Anybody could send those without end, so the node that denied one writes a log line.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -17,12 +17,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::intervention::Intervention;
 use crate::decision::rollout::{RolloutChange, RolloutPlan};
+use crate::decision::target::DrainTarget;
 use crate::log::refusal::Refusal;
 use crate::log::revocation::Holder;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName, Site};
 use crate::model::record::{DomainName, Record};
 use crate::model::stamp::Stamp;
-use crate::model::text::human_duration;
+use crate::model::text::{human_duration, join};
 use crate::model::version::Version;
 use crate::writer::commands::WatchdogCommand;
 use crate::writer::roster::FencePause;
@@ -179,6 +180,14 @@ pub enum AuditAction {
         #[serde(rename = "upkeep")]
         command: WatchdogCommand,
     },
+    /// Freeze several services for a deploy.
+    FreezeSeveral {
+        services: BTreeSet<ServiceName>,
+        reason: String,
+        lasts: Duration,
+    },
+    /// The script of such a deploy has ended.
+    UnfreezeSeveral { services: BTreeSet<ServiceName> },
 }
 
 /// How an action ended.
@@ -337,6 +346,66 @@ impl AuditOutcome {
 }
 
 impl AuditAction {
+    pub(super) fn of_deploy(
+        services: &BTreeSet<ServiceName>,
+        reason: String,
+        lasts: Duration,
+    ) -> Self {
+        if services.len() == 1 {
+            return Self::Freeze {
+                service: services.first().cloned(),
+                reason,
+                lasts: Some(lasts),
+            };
+        }
+        Self::FreezeSeveral {
+            services: services.clone(),
+            reason,
+            lasts,
+        }
+    }
+
+    pub(super) fn of_deploy_end(services: &BTreeSet<ServiceName>) -> Self {
+        if services.len() == 1 {
+            let service = services.first().cloned();
+            return Self::Unfreeze { service };
+        }
+        let services = services.clone();
+        Self::UnfreezeSeveral { services }
+    }
+
+    pub(super) fn of_drain(target: DrainTarget, reason: String, lasts: Duration) -> Self {
+        let lasts = Some(lasts);
+        match target {
+            DrainTarget::Region(region) => Self::Drain {
+                region,
+                reason,
+                lasts,
+            },
+            DrainTarget::Server(address) => Self::DrainServer {
+                address,
+                reason,
+                lasts,
+            },
+        }
+    }
+
+    /// All services that it names.
+    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
+        let several = match self {
+            Self::FreezeSeveral { services, .. } | Self::UnfreezeSeveral { services } => {
+                Some(services)
+            }
+            _ => None,
+        };
+        several.into_iter().flatten().chain(self.service())
+    }
+
+    /// Whether it is about the whole cluster, or names a service that is wanted.
+    pub fn concerns(&self, is_wanted: impl Fn(&ServiceName) -> bool) -> bool {
+        self.services().next().is_none() || self.services().any(is_wanted)
+    }
+
     /// The word for it in tables and JSON.
     pub fn word(&self) -> &'static str {
         match self {
@@ -345,8 +414,8 @@ impl AuditAction {
             Self::Switch { .. } => "switch",
             Self::Abort { .. } => "abort",
             Self::Rollout { .. } => "rollout",
-            Self::Freeze { .. } => "freeze",
-            Self::Unfreeze { .. } => "unfreeze",
+            Self::Freeze { .. } | Self::FreezeSeveral { .. } => "freeze",
+            Self::Unfreeze { .. } | Self::UnfreezeSeveral { .. } => "unfreeze",
             Self::Drain { .. } => "drain",
             Self::Undrain { .. } => "undrain",
             Self::DrainServer { .. } => "drain-server",
@@ -396,6 +465,8 @@ impl AuditAction {
             | Self::DrainServer { .. }
             | Self::Undrain { .. }
             | Self::UndrainServer { .. }
+            | Self::FreezeSeveral { .. }
+            | Self::UnfreezeSeveral { .. }
             | Self::Reinstate { .. } => None,
         }
     }
@@ -411,6 +482,7 @@ impl AuditAction {
                 ..
             }
             | Self::Freeze { reason, .. }
+            | Self::FreezeSeveral { reason, .. }
             | Self::WatchdogCommand {
                 command: WatchdogCommand::Pause(FencePause { reason, .. }),
                 ..
@@ -430,6 +502,7 @@ impl AuditAction {
             | Self::Undrain { .. }
             | Self::UndrainServer { .. }
             | Self::WatchdogCommand { .. }
+            | Self::UnfreezeSeveral { .. }
             | Self::Reinstate { .. } => "",
         }
     }
@@ -487,6 +560,10 @@ impl fmt::Display for AuditAction {
                 };
                 write!(f, "{whom}for {}", human_duration(*span))
             }
+            Self::FreezeSeveral {
+                services, lasts, ..
+            } => write!(f, "{} for {}", join(services, ", "), human_duration(*lasts)),
+            Self::UnfreezeSeveral { services } => f.write_str(&join(services, ", ")),
             Self::Freeze { service, .. } | Self::Unfreeze { service } => {
                 f.write_str(if service.is_some() {
                     ""

@@ -12,9 +12,10 @@ use crate::decision::intervention::Intervention;
 use crate::decision::procedure::StepReport;
 use crate::decision::rollout::RolloutChange;
 use crate::decision::switch::Intent;
-use crate::decision::target::TargetName;
+use crate::decision::target::{DrainTarget, TargetName};
 use crate::delivery::record::RecordReport;
 use crate::log::audit::{Actor, AuditAction, AuditOutcome, MembershipChange};
+use crate::log::deploy::DeployId;
 use crate::log::holds::Freeze;
 use crate::log::notice::{NoticeChange, Topic};
 use crate::log::refusal::Refusal;
@@ -209,7 +210,7 @@ pub enum Action {
         freeze: Freeze,
         lasts: Duration,
     },
-    /// As [`Action::FreezeFor`], and it leaves somebody else's freeze alone. From version 2 on.
+    /// As [`Action::FreezeFor`], and it leaves somebody else's freeze alone. From version 2 on; from version 3 on it is a deploy.
     FreezeOwn {
         service: ServiceName,
         freeze: Freeze,
@@ -291,6 +292,28 @@ pub enum Action {
         revision: u64,
         among: u32,
     },
+    /// Freezes all these services for one job, or none.
+    BeginDeploy {
+        services: BTreeSet<ServiceName>,
+        id: DeployId,
+        freeze: Freeze,
+        lasts: Duration,
+    },
+    /// The job's script has ended. Each service stays frozen until the nodes have seen it up.
+    FinishDeploy {
+        services: BTreeSet<ServiceName>,
+        id: DeployId,
+        by: String,
+    },
+    /// A drain of one job, beside those of others.
+    DrainOwn {
+        target: DrainTarget,
+        by: String,
+        reason: String,
+        lasts: Duration,
+    },
+    /// Ends the drain of one job that has this name.
+    UndrainOwn { target: DrainTarget, by: String },
 }
 
 impl Action {
@@ -388,6 +411,23 @@ impl Action {
             },
             Self::UnfreezeOwn { service, .. } => AuditAction::Unfreeze {
                 service: Some(service.clone()),
+            },
+            Self::BeginDeploy {
+                services,
+                freeze,
+                lasts,
+                ..
+            } => AuditAction::of_deploy(services, freeze.reason.to_string(), *lasts),
+            Self::FinishDeploy { services, .. } => AuditAction::of_deploy_end(services),
+            Self::DrainOwn {
+                target,
+                reason,
+                lasts,
+                ..
+            } => AuditAction::of_drain(target.clone(), reason.clone(), *lasts),
+            Self::UndrainOwn { target, .. } => match target.clone() {
+                DrainTarget::Region(region) => AuditAction::Undrain { region },
+                DrainTarget::Server(address) => AuditAction::UndrainServer { address },
             },
             Self::Drain {
                 region,

@@ -12,30 +12,68 @@ use crate::model::names::{LogTime, RegionName, ServiceName, millis};
 use crate::model::service::LONGEST_TIME;
 use crate::model::stamp::Stamp;
 
-/// An operator wants no traffic in a region or on a server, of any service.
+/// Somebody wants no traffic in a region or on a server, of any service.
+///
+/// A person and several jobs of pipelines can want that together. The fields are those of the claim that lasts longest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drain {
     pub by: String,
     pub reason: String,
     pub since: Stamp,
     pub until: Option<Deadline>,
+    /// All claims, if a job has one. From version 3 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    claims: Vec<DrainClaim>,
+}
+
+/// The part that a person or one job has in a drain.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DrainClaim {
+    pub by: String,
+    pub reason: String,
+    pub until: Option<Deadline>,
+    pub is_of_job: bool,
+}
+
+impl DrainClaim {
+    /// For sorting: a claim without an end comes last.
+    pub fn end(&self) -> LogTime {
+        self.until.map_or(LogTime(u64::MAX), |until| until.at)
+    }
 }
 
 impl Drain {
-    /// A second drain replaces the reason and the end of the `first`.
-    pub(crate) fn after(
-        first: Option<&Self>,
-        stamp: Stamp,
-        by: &str,
-        reason: &str,
-        lasts: Option<Duration>,
-    ) -> Result<Self, Refusal> {
-        Ok(Self {
-            by: by.to_owned(),
-            reason: reason.to_owned(),
-            since: first.map_or(stamp, |first| first.since),
-            until: lasts.map(|span| Deadline::after(stamp, span)).transpose()?,
+    /// `None` if nobody wants the drain.
+    pub(crate) fn of_claims(since: Stamp, mut claims: Vec<DrainClaim>) -> Option<Self> {
+        let longest = claims.iter().max_by_key(|claim| claim.end())?.clone();
+        if !claims.iter().any(|claim| claim.is_of_job) {
+            claims.clear();
+        }
+        Some(Self {
+            by: longest.by,
+            reason: longest.reason,
+            since,
+            until: longest.until,
+            claims,
         })
+    }
+
+    pub(crate) fn claims(&self) -> Vec<DrainClaim> {
+        if !self.claims.is_empty() {
+            return self.claims.clone();
+        }
+        vec![DrainClaim {
+            by: self.by.clone(),
+            reason: self.reason.clone(),
+            until: self.until,
+            is_of_job: false,
+        }]
+    }
+
+    /// Drops the claims whose time is over. Returns whether the drain goes on.
+    pub(crate) fn pass_deadlines(&mut self, now: LogTime) -> bool {
+        self.claims.retain(|claim| now < claim.end());
+        self.until.is_none_or(|until| now < until.at)
     }
 
     /// Who drained the server, why, and until when.
@@ -109,6 +147,20 @@ pub struct Freeze {
 }
 
 impl Freeze {
+    /// The same for a time. Its reason then names the end.
+    pub(crate) fn lasting(&self, now: Stamp, lasts: Duration) -> Result<Self, Refusal> {
+        let until = Some(Deadline::after(now, lasts)?);
+        Ok(Self {
+            by: self.by.clone(),
+            reason: Deadline::append(until, self.reason.clone()),
+            until,
+        })
+    }
+
+    pub(crate) fn is_over(&self, now: LogTime) -> bool {
+        self.until.is_some_and(|until| until.at <= now)
+    }
+
     pub(crate) fn refuse_change(&self, service: &ServiceName) -> Refusal {
         Refusal::FrozenByOther {
             service: service.clone(),

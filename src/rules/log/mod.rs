@@ -3,12 +3,13 @@
 //! | file | contents |
 //! |---|---|
 //! | `command`, `refusal` | a leader's proposal, and why the state refuses one |
-//! | `holds`, `revocation` | drains and freezes; whose certificates are refused |
+//! | `holds`, `deploy`, `revocation` | drains and freezes; whose certificates are refused |
 //! | `audit` | what people did |
 //! | `notice` | the entries that only the telling reads |
 
 pub(crate) mod audit;
 pub(crate) mod command;
+pub(crate) mod deploy;
 pub(crate) mod holds;
 pub(crate) mod notice;
 pub(crate) mod refusal;

@@ -20,6 +20,8 @@ pub enum GroupKind {
     Topic(String),
     /// `not-protected` after an outage. It mostly ends unmentioned, once the region has been up for `steady`.
     Aftermath,
+    /// Deploys that overlap or follow each other. From version 3 on.
+    Deploy,
 }
 
 /// Why a summary is sent.

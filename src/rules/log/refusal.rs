@@ -9,6 +9,7 @@ use crate::decision::intervention::StepRefusal;
 use crate::decision::rollout::Rollout;
 use crate::decision::rules::Rule;
 use crate::decision::sentence::Sentence;
+use crate::decision::target::DrainTarget;
 use crate::log::revocation::REVOCATIONS_LIMIT;
 use crate::model::effect::Effect;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName};
@@ -16,6 +17,9 @@ use crate::model::record::Record;
 use crate::model::text::human_duration;
 use crate::reports::node::ENDPOINTS_LIMIT;
 use crate::writer::commands::WatchdogRefusal;
+
+/// How many deploys or drains can hold one service, region or server at a time.
+pub const JOBS_LIMIT: usize = 100;
 
 /// Why the state refuses a command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -160,6 +164,12 @@ pub enum Refusal {
         "`{0}` has too few servers without its drained ones: see `quoratectl server list`, and undrain one first"
     )]
     WayBackLacksServers(RegionName),
+    #[error("{target} is drained by {by}, and only an operator can change that")]
+    DrainedByOther { target: DrainTarget, by: String },
+    #[error(
+        "{JOBS_LIMIT} jobs hold this already, which is the limit: wait for their end, or ask an operator to end their holds"
+    )]
+    TooManyJobs,
 }
 
 impl Rollout {

@@ -201,6 +201,11 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether each job of a pipeline has a freeze and a drain of its own.
+    pub fn knows_deploys(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether the hash that nodes compare covers notices and incidents too, as it does in Quorate 0.2.0 and 0.3.0.
     pub fn hashes_telling(self) -> bool {
         self < Self::V2

@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName};
 use crate::model::service::{Check, Probe};
+use crate::model::shared_map::SharedMap;
 use crate::model::text::{clip, cut};
 use crate::model::tolerance::{Recent, Tolerance};
 use crate::reports::setup::SetupReport;
@@ -105,6 +106,15 @@ pub struct Endpoint {
     pub rise: u32,
     /// That of the policy, if it has one.
     pub tolerance: Option<Tolerance>,
+    /// `None` unless its service is being deployed.
+    pub deploy: Option<DeployWatch>,
+}
+
+/// What a node must know of the deploys of an endpoint's service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeployWatch {
+    /// The index of the last entry that ended a script. See [`SelfCheck::passed_after_script`].
+    pub script_end: Option<u64>,
 }
 
 impl Endpoint {
@@ -311,6 +321,10 @@ pub struct SelfCheck {
     /// Its disk will soon be too full for it to run. From version 3 on.
     #[serde(rename = "f", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_disk_scarce: bool,
+    /// The endpoints that have passed several probes in a row, all begun after the node learnt that a deploy's script has ended.
+    /// Each has the index of that entry. From version 3 on.
+    #[serde(rename = "u", default, skip_serializing_if = "SharedMap::is_empty")]
+    pub passed_after_script: SharedMap<EndpointId, u64>,
 }
 
 /// What is wrong with the link to a peer that is alive.
@@ -533,8 +547,12 @@ impl Report {
             setup,
             broken_links,
             is_disk_scarce: _,
+            passed_after_script,
         }) = &mut self.self_check
         {
+            if passed_after_script.len() > ENDPOINTS_LIMIT {
+                return None;
+            }
             broken_links.retain(|peer, _| {
                 peers
                     .keys()

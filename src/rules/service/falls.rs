@@ -49,7 +49,7 @@ impl ServiceState {
         })
     }
 
-    pub(crate) fn target_down_since(&self, target: &TargetName) -> Option<LogTime> {
+    pub fn target_down_since(&self, target: &TargetName) -> Option<LogTime> {
         match target.server {
             Some(address) => self.address_verdict(&target.region, address)?.down_since(),
             None => self.down_since(&target.region),

@@ -8,12 +8,13 @@
 //! | `delivery`, `records`, `answers`, `adoption` | how its records follow, and whose values they have |
 //! | `steps`, `advance`, `step_checks`, `readings` | its steps and gates |
 //! | `grants`, `watchdogs` | its leases, and the watchdogs that hold them |
-//! | `practice` | its weekly practice |
+//! | `practice`, `deploys` | its weekly practice; the jobs that deploy it |
 
 pub(crate) mod adoption;
 pub(crate) mod advance;
 pub(crate) mod answers;
 pub(crate) mod delivery;
+pub(crate) mod deploys;
 pub(crate) mod drains;
 pub(crate) mod falls;
 pub(crate) mod grants;

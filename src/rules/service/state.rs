@@ -120,7 +120,14 @@ impl ServiceState {
         self.holds.is_unconfirmed()
     }
 
+    /// The freeze of a person or of Quorate, or else that of the deploy which may last longest.
     pub fn frozen(&self) -> Option<&Freeze> {
+        self.lone_freeze()
+            .or_else(|| Some(&self.longest_deploy()?.freeze))
+    }
+
+    /// The freeze that belongs to no deploy.
+    pub fn lone_freeze(&self) -> Option<&Freeze> {
         self.holds.frozen()
     }
 

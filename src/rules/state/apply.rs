@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decision::sentence::Sentence;
+use crate::decision::target::DrainTarget;
 use crate::delivery::record::OutsideChange;
 use crate::log::command::{Action, Command, Position, Response};
-use crate::log::holds::Drain;
 use crate::log::refusal::Refusal;
 use crate::log::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
 use crate::model::names::{NodeId, ServiceName, Site};
@@ -39,7 +39,8 @@ impl State {
         self.log_time = self.log_time.max(command.at);
         self.keep_wall(command.wall);
         // Reports come every second. The many entries of an outage need not look at every service.
-        if matches!(command.action, Action::Reports(_) | Action::Tick) {
+        let is_regular = matches!(command.action, Action::Reports(_) | Action::Tick);
+        if is_regular {
             self.pass_deadlines();
         } else if self.version.number.expires_before_acting() && self.freshness() != before.0 {
             // An entry that has waited long must not act on the verdicts of before.
@@ -59,6 +60,9 @@ impl State {
                 }
             }
             _ => self.refresh_verdicts(),
+        }
+        if is_regular {
+            self.follow_deploys();
         }
         self.follow_outages(stamp, &command.action, listener);
         self.services.compact();
@@ -187,9 +191,7 @@ impl State {
             }
             Action::Unfreeze {
                 service: Some(service),
-            } => self
-                .service_mut(service)
-                .map(|state| Response::done_if(state.holds.unfreeze())),
+            } => self.unfreeze_service(service),
             Action::Unfreeze { service: None } => {
                 self.update_each(ServiceState::is_unconfirmed, |service| {
                     service.holds.confirm();
@@ -208,12 +210,34 @@ impl State {
                 lasts,
             } => self.freeze_own(stamp, service, freeze, *lasts),
             Action::UnfreezeOwn { service, by } => self.unfreeze_own(service, by),
+            Action::BeginDeploy {
+                services,
+                id,
+                freeze,
+                lasts,
+            } => self.begin_deploy(stamp, services, Some(*id), freeze, *lasts),
+            Action::FinishDeploy { services, id, by } => {
+                Ok(self.finish_deploy(stamp, services, *id, by))
+            }
+            Action::DrainOwn {
+                target,
+                by,
+                reason,
+                lasts,
+            } => self.drain_own(stamp, target, by, reason, *lasts),
+            Action::UndrainOwn { target, by } => self.undrain_own(stamp, target, by),
             Action::Drain {
                 region,
                 by,
                 reason,
                 lasts,
-            } => self.drain(stamp, region, by, reason, *lasts),
+            } => self.drain(
+                stamp,
+                &DrainTarget::Region(region.clone()),
+                by,
+                reason,
+                *lasts,
+            ),
             Action::Step {
                 service,
                 epoch,
@@ -265,17 +289,11 @@ impl State {
                 by,
                 reason,
                 lasts,
-            } => Drain::after(
-                self.holds.server_drains.get(address),
-                stamp,
-                by,
-                reason,
-                *lasts,
-            )
-            .and_then(|drain| self.set_server_drain(*address, Some(drain))),
-            Action::UndrainServer { address } => self.set_server_drain(*address, None),
-
-            Action::Undrain { region } => self.undrain(region),
+            } => self.drain(stamp, &DrainTarget::Server(*address), by, reason, *lasts),
+            Action::UndrainServer { address } => {
+                self.undrain(stamp, &DrainTarget::Server(*address))
+            }
+            Action::Undrain { region } => self.undrain(stamp, &DrainTarget::Region(region.clone())),
             Action::Audited { by, action } => {
                 let audited = action.to_audit(|service| Some(self.services.get(service)?.source()));
                 let response = self.apply_action(stamp, action);

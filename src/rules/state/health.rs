@@ -106,6 +106,10 @@ impl State {
         let Some(service) = self.services.get(name).filter(|_| version.places_targets()) else {
             return;
         };
+        // A restart is no sign of overload.
+        if service.deploying_since().is_some() {
+            return;
+        }
         let with_kind = |target: TargetName| {
             let is_collapse =
                 version.knows_restarts() && self.health(service).has_collapsed(&target);
@@ -146,6 +150,9 @@ impl State {
             let mut verdicts = service.verdicts().values();
             let is_moving = service.open().is_some() || service.pending().is_some();
             !is_moving
+                && service
+                    .deploys()
+                    .all(|deploy| deploy.script_end().is_none())
                 && service.running_rollout().is_none()
                 && verdicts.all(|current| current.verdict == Verdict::Up)
         })
@@ -173,6 +180,7 @@ impl State {
                 fall: policy.fall,
                 rise: policy.rise,
                 tolerance: policy.tolerance(),
+                deploy: service.deploy_watch(),
             });
         }
         Catalogue { endpoints }

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `apply` | one committed command after the other |
 //! | `health`, `outages`, `samples` | reports, and what follows from them |
-//! | `switches`, `steps`, `maintenance` | decisions, their steps, drains and freezes |
+//! | `switches`, `steps`, `maintenance`, `deploys` | decisions, their steps, drains and freezes |
 //! | `services`, `effect` | service files: applied, changed, removed, and what that changes in DNS |
 //! | `queries`, `shortcuts` | questions about all services; what spares an entry the look at each |
 //! | `stored`, `machine` | the forms in which it is stored and hashed; what consensus needs |
@@ -51,6 +51,7 @@ use crate::state::shortcuts::{FileIndex, Shortcuts};
 
 pub(crate) mod apply;
 pub(crate) mod copies;
+pub(crate) mod deploys;
 pub(crate) mod effect;
 pub(crate) mod health;
 pub(crate) mod machine;

@@ -11,7 +11,7 @@ use crate::model::shared_map::SharedMap;
 #[derive(Clone, Default)]
 pub(crate) struct Shortcuts {
     files: Option<FileIndex>,
-    /// No service has a freeze that ends by itself.
+    /// No service has a freeze that ends by itself, or a recent deploy.
     pub has_no_deadlines: bool,
     /// Each site has seen each probe pass, or is shut out from it.
     pub is_validation_closed: bool,

@@ -5,6 +5,7 @@ mod addresses;
 mod audit;
 mod database_probe;
 mod delivery;
+mod deploys;
 mod drains;
 mod effect;
 mod forecast;

@@ -28,7 +28,7 @@ pub struct Finding {
     pub command: Option<Advice>,
     /// Those that its text or its cause may have.
     pub pointers: Vec<Pointer>,
-    /// A person has asked for it, and no user suffers. It wakes nobody.
+    /// A person has asked for it, and no user suffers, or a deploy causes it. It wakes nobody.
     pub is_planned: bool,
     /// A finding of the service or the cluster that says the same. A screen with that one can leave this one out.
     pub explained_by: Option<FindingKind>,

@@ -59,6 +59,8 @@ impl ClusterState {
                 );
             }
         }
+        let allow = |finding| survey.allow_for_deploy(finding);
+        let mut findings: Vec<_> = findings.into_iter().map(allow).collect();
         Finding::sort(&mut findings);
         findings
     }

@@ -9,6 +9,7 @@ use quorate_rules::{EndpointId, Moment, NodeId, RegionName, ServiceName, Shared,
 use serde::{Deserialize, Serialize};
 
 use crate::incident::caches::Caches;
+use crate::incident::deploys::DeployTimes;
 use crate::incident::impact::Impact;
 use crate::incident::periods::Periods;
 
@@ -90,6 +91,8 @@ pub(crate) struct Track {
     pub(crate) incidents: Vec<(RegionName, u64)>,
     /// When the last incident of a region was closed, for the regions where something has failed lately. From version 1 on.
     pub(crate) closed: BTreeMap<RegionName, u64>,
+    /// When a deploy has lately explained the failures of each region.
+    pub(crate) deploys: DeployTimes,
 }
 
 impl Track {

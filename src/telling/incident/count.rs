@@ -63,9 +63,11 @@ impl Follower<'_> {
             if forgets_removed {
                 affected.add(&impact.affected_before_count());
             }
+            // A restart is no relapse of the outage before it.
+            let is_paused = impact.ended.is_some() && track.deploys.is_explaining(region);
             if impact.is_removed {
                 affected.add(&impact.affected.spans());
-            } else if let Some(outages) = outages.remove(region) {
+            } else if let Some(outages) = outages.remove(region).filter(|_| !is_paused) {
                 self.count_impact(impact, service, region, &outages, from, now);
                 let scene = Scene {
                     rules: self.rules,
@@ -78,7 +80,9 @@ impl Follower<'_> {
                 };
                 scene.note_dead_targets(impact);
             }
-            self.note_holding_rule(impact, service, region);
+            if !is_paused {
+                self.note_holding_rule(impact, service, region);
+            }
             impact.follow_switches(
                 service,
                 region,
@@ -128,10 +132,9 @@ impl Follower<'_> {
             {
                 track.closed.entry(region.name.clone()).or_default();
                 let ledger = self.rules.outages().ledger(&file.name, &region.name);
-                outages.insert(
-                    region.name.clone(),
-                    RegionOutages::of(ledger, region, &file.policy, caches, now),
-                );
+                let mut own = RegionOutages::of(ledger, region, &file.policy, caches, now);
+                track.deploys.drop_planned(&region.name, &mut own);
+                outages.insert(region.name.clone(), own);
             }
         }
         Some((from, outages))
@@ -152,11 +155,12 @@ impl Follower<'_> {
         {
             return None;
         }
-        let closed = *book.tracks.get(name)?.closed.get(region)?;
+        let track = book.tracks.get(name)?;
+        let closed = *track.closed.get(region)?;
         let ledger = self.rules.outages().ledger(name, region);
         let now = self.rules.outages().clock.moment(self.rules.log_time());
         let first = outages.all.since(closed).iter().next();
-        if first.is_none() && service.is_live(region) {
+        if first.is_none() && (service.is_live(region) || track.deploys.is_explaining(region)) {
             return None;
         }
 

@@ -145,6 +145,13 @@ impl Incidents {
             );
         }
 
+        let has_had_deploy = !self.tracks[name].deploys.is_empty();
+        if (has_had_deploy || service.deploying_since().is_some())
+            && let Some(track) = self.tracks.get_mut(name)
+        {
+            track.deploys.follow(rules, service);
+        }
+
         let follower = Follower { rules };
         if rules.version().number.dates_outages() {
             follower.follow_caches(self, service);

@@ -14,6 +14,7 @@ use quorate_rules::{
 
 use crate::incident::book::{FailingRun, Incident, Incidents, Track};
 use crate::incident::caches::Caches;
+use crate::incident::deploys::DeployTimes;
 use crate::incident::periods::Periods;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,6 +44,8 @@ struct StoredTrack<'a> {
     settled: Option<u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     ledgers: BTreeMap<RegionName, StoredLedger<'a>>,
+    #[serde(default, skip_serializing_if = "DeployTimes::is_empty")]
+    deploys: Cow<'a, DeployTimes>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -76,6 +79,7 @@ impl<'a> StoredIncidents<'a> {
                 incidents: Cow::Borrowed(&track.incidents),
                 settled: None,
                 ledgers: track.closed.iter().map(closed).collect(),
+                deploys: Cow::Borrowed(&track.deploys),
             };
             tracks.insert(name.clone(), stored);
         }
@@ -123,6 +127,7 @@ impl<'a> StoredIncidents<'a> {
                 affected: stored.affected.into_owned(),
                 incidents: stored.incidents.into_owned(),
                 closed: BTreeMap::new(),
+                deploys: stored.deploys.into_owned(),
             };
             let mut ledgers = BTreeMap::new();
             for (region, ledger) in stored.ledgers {

@@ -24,6 +24,9 @@ const FIRST_PAUSE: Duration = Duration::from_secs(10);
 
 const LONGEST_PAUSE: Duration = Duration::from_mins(15);
 
+/// A deploy that takes longer is announced before its end.
+const SHORT_DEPLOY: Duration = Duration::from_mins(5);
+
 /// A notice in a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Member {
@@ -112,9 +115,10 @@ impl Group {
 
     /// Whether a notice of this kind that begins now belongs here.
     pub(crate) fn takes(&self, kind: &GroupKind, channel: Option<&str>, now: LogTime) -> bool {
+        let is_lasting = self.is_outage() || self.kind == GroupKind::Deploy;
         self.kind == *kind
             && self.channel.as_deref() == channel
-            && (self.is_outage() || self.is_young(now))
+            && (is_lasting || self.is_young(now))
     }
 
     pub(crate) fn join(&mut self, service: &ServiceName, topic: &Topic, text: &str, now: LogTime) {
@@ -209,6 +213,9 @@ impl Group {
 
     /// The summary that is due. `expects_more`: further notices are about to begin. `may_end`: no relapse is to be feared.
     pub(crate) fn due(&self, now: LogTime, expects_more: bool, may_end: bool) -> Option<Occasion> {
+        if self.kind == GroupKind::Deploy {
+            return self.due_of_deploys(now);
+        }
         let quiet = now.since(self.last_changed);
         let waited = now.since(self.waits_since.unwrap_or(self.last_changed));
         let is_moving = self.is_moving();
@@ -248,6 +255,15 @@ impl Group {
         is_unsaid.then_some(Occasion::Consequence)
     }
 
+    /// Deploys are routine, so people get one message, when the last has ended.
+    fn due_of_deploys(&self, now: LogTime) -> Option<Occasion> {
+        if self.members().all(|member| member.is_over) {
+            return (now.since(self.last_changed) >= QUIET).then_some(Occasion::End);
+        }
+        let is_long = now.since(self.last_summary) >= SHORT_DEPLOY;
+        (is_long && self.members().any(Member::is_news)).then_some(Occasion::News)
+    }
+
     /// Whether it is an outage whose next summary is about to come.
     pub(crate) fn is_changing_outage(&self, now: LogTime) -> bool {
         self.is_outage() && (now.since(self.last_changed) < QUIET || self.is_moving())
@@ -280,6 +296,7 @@ pub(crate) fn group_key(kind: &GroupKind, channel: Option<&str>, number: u32) ->
         GroupKind::WayBack => "way-back",
         GroupKind::Topic(word) => word,
         GroupKind::Aftermath => "aftermath",
+        GroupKind::Deploy => "deploy",
     };
     // Two channels may lead to one pager, and must not end each other's alerts.
     let owner = channel.map(|name| format!("/{name}")).unwrap_or_default();

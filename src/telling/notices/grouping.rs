@@ -7,6 +7,7 @@ use quorate_rules::{
     Cause, Departure, GroupKind, NoticeChange, RegionName, ServiceName, ServiceState, Topic,
 };
 
+use crate::findings::kind::FindingKind;
 use crate::notices::apply::switch_of;
 use crate::notices::group::SAME_WAVE;
 use crate::state::ClusterState;
@@ -73,6 +74,8 @@ impl ClusterState {
         let cause = switch_of(self, topic).map(|switch| &switch.cause);
         if matches!(cause, Some(Cause::Failback | Cause::Join { .. })) {
             GroupKind::WayBack
+        } else if topic.kind() == FindingKind::DEPLOY {
+            GroupKind::Deploy
         } else if let Topic::Planned(_) = topic {
             GroupKind::Topic(format!("planned/{}", topic.word()))
         } else if topic.kind().notice().is_some_and(|notice| notice.is_alarm) {
@@ -128,6 +131,8 @@ impl ClusterState {
                     || self.begins_to_fail(region)
             }
             GroupKind::WayBack => services.iter().any(|name| self.returns_with_others(name)),
+            // A pipeline may deploy its services in commands of their own.
+            GroupKind::Deploy => true,
             GroupKind::Alarm | GroupKind::Topic(_) | GroupKind::Aftermath => false,
         };
         if is_expected || self.notices.group(kind, self.log_time()).is_some() {

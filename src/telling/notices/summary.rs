@@ -66,6 +66,10 @@ impl ClusterState {
         };
         let occasion = group.due(self.log_time(), expects_more, true)?;
 
+        if group.kind == GroupKind::Deploy {
+            return Some((occasion, describe_deploys(group)));
+        }
+
         let is_unmentioned = group.kind == GroupKind::Aftermath && group.announced.is_empty();
         if is_unmentioned && occasion == Occasion::End {
             return Some((occasion, String::new()));
@@ -381,6 +385,29 @@ impl ClusterState {
             (Rank::Trouble, what)
         }
     }
+}
+
+/// `deploy by ci: release 12; it has ended for 13 services: api, shop and 11 more`
+fn describe_deploys(group: &Group) -> String {
+    let mut clauses = Clauses::new();
+    for (name, members) in &group.services {
+        for member in members.iter() {
+            let (prefix, text) = (format!("{name}: "), member.quote());
+            let deploy = text.strip_prefix(&prefix).unwrap_or(&text);
+            let clause = if member.is_over {
+                (Rank::Fine, format!("{deploy}; it has ended for"))
+            } else {
+                let clause = format!("{deploy}; it goes on, and stops automatic switches of");
+                (Rank::Change, clause)
+            };
+            clauses.entry(clause).or_default().push(member);
+        }
+    }
+    let counted = clauses.into_iter().map(|((rank, clause), members)| {
+        let services = count_services(members.len());
+        ((rank, format!("{clause} {services}")), members)
+    });
+    word_clauses(counted.collect(), |_| false).join("; ")
 }
 
 fn word_hold(hold: &StepHold) -> &'static str {

@@ -6,10 +6,11 @@
 //! | `readiness`, `survivors`, `unanimity`, `step_defects` | whether traffic would move if the active region died now, also together with a node |
 //! | `explain`, `forecast`, `outlook` | why a switch comes or does not, and where traffic will go |
 //! | `switch`, `stakes`, `pointer` | a switch in words, what it may lose, and the command that a reason points to |
-//! | `drain` | how far a service has left a drained region |
+//! | `drain`, `deploy` | how far a service has left a drained region; which failures a deploy explains |
 //! | `failure`, `warnings`, `dns_answers`, `watchdogs`, `setup` | what probes, nameservers, watchdogs and the checks of the set-up say |
 //! | `version` | the way to a newer cluster version |
 
+pub(crate) mod deploy;
 pub(crate) mod dns_answers;
 pub(crate) mod drain;
 pub(crate) mod explain;

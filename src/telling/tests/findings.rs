@@ -41,7 +41,7 @@ fn each_kind_has_a_known_topic() {
 fn each_alert_says_what_it_means_for_users() {
     // Their own words do, or no user is concerned.
     let plain = [
-        "high-ttl", "switch", "frozen", "drain", "version", "channel",
+        "high-ttl", "switch", "frozen", "deploy", "drain", "version", "channel",
     ];
     let alerts =
         FindingKind::all().filter(|it| it.topic().is_some() && !plain.contains(&it.word()));

@@ -3,6 +3,7 @@
 mod consequences;
 mod home;
 mod operations;
+mod pipelines;
 mod servers;
 
 use std::fs;

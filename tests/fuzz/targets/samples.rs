@@ -179,6 +179,7 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
         lacks_public_port: true,
         broken_links: [(2, quorate_rules::LinkFault::OneWay)].into(),
         is_disk_scarce: true,
+        passed_after_script: [(EndpointId(0), 7)].into_iter().collect(),
         setup: Some(quorate_rules::SetupReport {
             revision: 3,
             leader_round: Some(quorate_rules::LeaderRound { term: 2, number: 1 }),

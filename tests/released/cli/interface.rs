@@ -20,6 +20,19 @@ describes budget_window
 describes cooldown
 describes dwell";
 
+/// 0.4.0 refuses a deploy beside a shorter freeze of somebody else. From cluster version 3 on, the deploy runs.
+const REFUSED_DEPLOY: &str =
+    "$ quoratectl freeze deployed --reason deploy --for 15m --cert job/pipeline-deploy.crt \
+--key job/pipeline-deploy.key -o json -- /bin/true  # another freeze ends sooner
+err.error.attempts: list
+err.error.exit_code = 3
+err.error.hint: null
+err.error.leader: null
+err.error.message: string
+err.error.reason = \"FROZEN_BY_OTHER\"
+err.error.violations: list
+exit 3";
+
 /// What `capture.py` observes when today's programs get the command lines of the last release. `None` if it cannot run here.
 fn observe(mode: &str) -> Option<Facts> {
     if !available("python3", "python3-venv") || !available("setpriv", "util-linux") {
@@ -79,7 +92,8 @@ fn commands_and_flags_of_the_last_release_are_accepted() {
 fn exit_codes_and_json_of_the_last_release_are_kept() {
     let promised = released("session")
         .without(&Facts::parse(BY_CHANCE))
-        .without(&Facts::parse(REMOVED_KEYS));
+        .without(&Facts::parse(REMOVED_KEYS))
+        .without(&Facts::parse(REFUSED_DEPLOY));
     assert_kept("session", &promised);
 }
 

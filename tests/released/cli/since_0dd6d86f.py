@@ -25,6 +25,7 @@ def deploy(session: Session) -> None:
     session.note(f"freeze deployed --reason deploy --for 5m {PIPELINE} -- /bin/true", "another freeze ends later")
     session.note(f"freeze deployed --reason deploy --for 15m {PIPELINE} -- /bin/true", "another freeze ends sooner")
     session.note(f"unfreeze deployed {PIPELINE}", "the freeze is another's")
+    session.run("unfreeze deployed", exits(0))
 
     session.world.dead_regions |= {"deployed/192.0.2.1", "deployed/192.0.2.2"}
     await_verdict(session, "deployed", lambda verdict: verdict["regions"][0]["verdict"] == "down")

@@ -63,6 +63,12 @@ impl Clients {
             .unwrap_or_default()
     }
 
+    fn services_in(&self, scope: Scope) -> Vec<String> {
+        let world = self.world.lock();
+        let apps = world.deployments.keys().filter(|app| scope.covers(**app));
+        apps.map(ToString::to_string).collect()
+    }
+
     fn member(&self, id: u64) -> Option<pb::Member> {
         let site = self.world.lock().nodes.get(&id)?.site.to_owned();
         Some(pb::Member {
@@ -151,6 +157,20 @@ impl Attempt<'_> {
             Command::Hold(app, time) => self.freeze(app.into(), Some(time.0), true).await,
             Command::Unfreeze(scope) => self.unfreeze(scope, false).await,
             Command::Release(app) => self.unfreeze(app.into(), true).await,
+            Command::Deploy(scope, id, time) => {
+                let request = pb::BeginDeployRequest {
+                    services: self.clients.services_in(scope),
+                    id,
+                    reason,
+                    for_ms: time.0,
+                };
+                done(admin.begin_deploy(request).await)
+            }
+            Command::Finish(scope, id) => {
+                let services = self.clients.services_in(scope);
+                let request = pb::FinishDeployRequest { services, id };
+                json(admin.finish_deploy(request).await)
+            }
             Command::Drain(region) => self.drain(region, None).await,
             Command::DrainFor(region, time) => self.drain(region, Some(time.0)).await,
             Command::Undrain(region) => json(

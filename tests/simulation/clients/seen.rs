@@ -47,6 +47,7 @@ pub struct Service {
 
 /// What one read said of a service. It was true at some moment between its two times.
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Poll {
     pub asked: u64,
     pub answered: u64,
@@ -59,6 +60,7 @@ pub struct Poll {
     pub drained_servers: Servers,
     pub is_overloaded: bool,
     pub is_frozen: bool,
+    pub is_deploying: bool,
     pub is_switching: bool,
     pub readiness: Readiness,
     /// The old and the new region of a rollout that has not ended.
@@ -274,6 +276,7 @@ impl Poll {
                 .collect(),
             is_overloaded: verdict.overload.is_some(),
             is_frozen: verdict.frozen.is_some(),
+            is_deploying: verdict.findings.iter().any(|found| found.kind == "deploy"),
             is_switching: matches!(verdict.phase(), pb::Phase::Authorised | pb::Phase::Written),
             readiness: match (&verdict.not_protected, &verdict.at_risk) {
                 (Some(_), _) => Readiness::NotProtected,

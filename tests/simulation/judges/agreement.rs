@@ -35,7 +35,8 @@ const FLAGS: [(&str, u8, &str); 8] = [
     ("protected", 0, "not-protected"),
 ];
 /// The kinds that always get a notice, and after how many seconds.
-const NOTICE_DELAYS: [(&str, u64); 14] = [
+const NOTICE_DELAYS: [(&str, u64); 15] = [
+    ("deploy", 0),
     ("wrong-answer", 0),
     ("silent-nameserver", 60),
     ("region-down", 0),
@@ -268,6 +269,11 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
     );
 
     for finding @ pb::StatusFinding { key, kind, .. } in findings {
+        // `9/served` says when the failures of a deploy need an alarm.
+        if case.poll.is_deploying && finding.is_planned && finding.text.contains("during a deploy")
+        {
+            continue;
+        }
         if let Some((_, delay)) = NOTICE_DELAYS.iter().find(|(known, _)| known == kind)
             && !is_open(case, key)
         {

@@ -9,6 +9,7 @@ use quorate::proto::v1 as pb;
 
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
+use super::deploys;
 use super::quorum::unnoticed_blindness;
 use super::scene::RECONNECTION;
 use crate::simulation::clients::seen::News;
@@ -403,6 +404,10 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
     for (_, time) in spells(case, |health| (health.troubled - health.dead) & own) {
         let why = "the region was neither dead nor sound";
         doubts.0.push((time.start..time.end + error, why));
+    }
+
+    for time in deploys::times(case) {
+        doubts.0.push((time, "a deploy is planned work"));
     }
 
     for server in own.each() {

@@ -14,6 +14,7 @@ mod court;
 mod databases;
 mod decisions;
 mod delivery;
+mod deploys;
 mod destinations;
 mod elections;
 mod gates;
@@ -106,6 +107,7 @@ impl Panel {
             placement::look,
             servers::look,
             delivery::look,
+            deploys::look,
             high_ttl::look,
             steps::look,
             promotions::look,

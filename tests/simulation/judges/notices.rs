@@ -241,7 +241,7 @@ fn judge_end(case: &Case<'_>, end: &Notice, court: &mut Court) {
     let was_frozen = case.was_always(since, |poll| poll.is_frozen)
         && !case
             .calls_since(0)
-            .any(|call| ["freeze-for", "hold"].contains(&call.command.word()));
+            .any(|call| ["freeze-for", "hold", "deploy"].contains(&call.command.word()));
     let has_stayed = case.service.switches_since(since).next().is_none()
         && case.service.verdict.step_progress.is_none();
     let has_held = match end.topic.as_str() {

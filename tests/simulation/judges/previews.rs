@@ -69,6 +69,7 @@ fn is_only_cause(case: &Case<'_>, call: &Call) -> Result<(), Excuse> {
             other.command,
             Command::FreezeFor(..)
                 | Command::Hold(..)
+                | Command::Deploy(..)
                 | Command::DrainFor(..)
                 | Command::Rollout(..)
                 | Command::Undrain(_)

@@ -36,6 +36,8 @@ fn has_trouble(case: &Case<'_>) -> bool {
                 | Command::FreezeFor(..)
                 | Command::Unfreeze(_)
                 | Command::Hold(..)
+                | Command::Deploy(..)
+                | Command::Finish(..)
                 | Command::Release(_)
                 | Command::Drain(_)
                 | Command::DrainFor(..)

@@ -3,7 +3,7 @@
 
 use super::case::{Case, Route};
 use super::court::{Court, Excuse, unless};
-use super::holds;
+use super::{deploys, holds};
 use crate::simulation::script::{Fault, Region, Servers};
 
 const CHECK: &str = "9/served";
@@ -79,6 +79,7 @@ fn owe_alarm(case: &Case<'_>, court: &mut Court) {
             case.service.switches.len(),
             case.poll.epoch,
             case.poll.term,
+            case.poll.is_deploying,
             case.calls_since(0).count(),
             case.deployment.changed_at(),
         );
@@ -94,7 +95,7 @@ fn time_to_alarm(case: &Case<'_>, region: Region, failing: Servers) -> Result<u6
             && case.world.inbox.has_alarm(case.app),
         "a node cannot reach the channel",
     )?;
-    let time = case.time_to_see(failing)? + NOTICE_DELAY;
+    let time = case.time_to_see(failing)? + NOTICE_DELAY + deploys::time_in_silence(case)?;
 
     // Nobody needs to wait for a provider if no decision can come.
     let mut regions = case.file.servers.regions();

@@ -7,6 +7,7 @@ use quorate::proto::v1 as pb;
 use super::agreement::time_to_tell;
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
+use super::deploys::time_in_silence;
 use super::ignorance::owe_truth;
 use super::users::tolerance_window;
 use super::writes::holds_late_write;
@@ -233,8 +234,12 @@ fn judge_lost_standby(case: &Case<'_>, court: &mut Court) {
             && !case.is_drained(region)
             && !case.answered().meets(region.servers());
         if has_died && !case.is_paged() {
-            let limit = || Ok(case.time_to_see(in_service)? + time_to_tell(case)? + GATHERING);
-            court.owe(CHECK, ("standby", region.0, case.era()), limit(), || {
+            let limit = || {
+                let time = case.time_to_see(in_service)? + time_to_tell(case)? + GATHERING;
+                Ok(time + time_in_silence(case)?)
+            };
+            let subject = ("standby", region.0, case.era(), case.poll.is_deploying);
+            court.owe(CHECK, subject, limit(), || {
                 format!("{in_service} is dead and not drained, and the pager is silent")
             });
         }

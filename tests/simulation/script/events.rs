@@ -193,7 +193,10 @@ events! {
         "freeze" => Freeze(service: Scope),
         "freeze-for" => FreezeFor(service: Scope, time: Seconds),
         "unfreeze" => Unfreeze(service: Scope),
-        /// The freeze of a deploy, and its end. They leave one without an end alone.
+        /// A job of a pipeline begins its script, and says that it has ended. All jobs have one certificate.
+        "deploy" => Deploy(service: Scope, job: u64, time: Seconds),
+        "finish" => Finish(service: Scope, job: u64),
+        /// The same for a job that freezes and unfreezes in two commands.
         "hold" => Hold(service: App, time: Seconds),
         "release" => Release(service: App),
         "drain" => Drain(region: Region),
@@ -426,6 +429,8 @@ impl Command {
             Self::Freeze(scope)
             | Self::FreezeFor(scope, _)
             | Self::Unfreeze(scope)
+            | Self::Deploy(scope, ..)
+            | Self::Finish(scope, _)
             | Self::Home(scope) => scope.covers(app),
             Self::Drain(_)
             | Self::DrainFor(..)

@@ -133,6 +133,8 @@ impl Script {
             Command::Freeze(scope)
             | Command::FreezeFor(scope, _)
             | Command::Unfreeze(scope)
+            | Command::Deploy(scope, ..)
+            | Command::Finish(scope, _)
             | Command::Home(scope) => self.check_service(scope),
             Command::Apply(app, _)
             | Command::ApplyUnconfirmed(app, _)

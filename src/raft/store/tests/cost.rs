@@ -51,6 +51,7 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
             fall: 3,
             rise: 2,
             tolerance: None,
+            deploy: None,
         });
     }
     let mut last = 0;

@@ -3,14 +3,17 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use crate::log::deploy::Deploy;
 use crate::log::holds::Freeze;
 use crate::model::names::{LogTime, RegionName};
 use crate::model::service::Service;
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Holds {
-    /// Why its automatic switches are stopped.
+    /// Why a person or Quorate has stopped its automatic switches.
     pub(super) freeze: Option<Freeze>,
+    /// The oldest first, with those that have just ended.
+    pub(crate) deploys: Vec<Deploy>,
     /// The cluster was restored, and nobody has confirmed since that it may write DNS. The lost cluster may be alive.
     pub(super) is_unconfirmed: bool,
     pub(super) drained_regions: BTreeSet<RegionName>,
@@ -44,8 +47,7 @@ impl Holds {
     }
 
     pub fn pass_deadline(&mut self, now: LogTime) {
-        self.freeze
-            .take_if(|it| it.until.is_some_and(|until| until.at <= now));
+        self.freeze.take_if(|freeze| freeze.is_over(now));
     }
 
     pub fn await_confirmation(&mut self) {

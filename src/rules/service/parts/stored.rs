@@ -16,6 +16,7 @@ use crate::decision::rollout::{Excursion, Rollout};
 use crate::decision::switch::Switch;
 use crate::delivery::records::Delivery;
 use crate::delivery::values::PreviousValues;
+use crate::log::deploy::Deploy;
 use crate::log::holds::Freeze;
 use crate::model::names::{ActionName, EndpointId, Epoch, LogTime, RegionName};
 use crate::model::packed::{Base, StoredPacked, WrittenBases};
@@ -109,6 +110,8 @@ pub(crate) struct Stored<'a> {
     packed_history: Vec<StoredPacked<'a>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     history_digest: Option<Hash>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    deploys: Cow<'a, [Deploy]>,
 }
 
 impl<'a> Stored<'a> {
@@ -148,6 +151,7 @@ impl<'a> Stored<'a> {
             falls: Cow::Borrowed(&service.falls),
             packed_history: vec![],
             history_digest: None,
+            deploys: Cow::Borrowed(&service.holds.deploys),
         };
         let ended = service.history();
         match form {
@@ -207,6 +211,7 @@ impl<'a> Stored<'a> {
             holds: Holds {
                 is_unconfirmed: self.unconfirmed,
                 freeze: self.frozen.into_owned(),
+                deploys: self.deploys.into_owned(),
                 drained_regions: self.drained.into_owned(),
                 drained_servers: self.drained_servers.into_owned(),
             },

@@ -6,6 +6,7 @@ use crate::findings::kind::FindingKind;
 
 mod cluster;
 mod database;
+mod deploy;
 mod dns;
 mod drains;
 mod old_primaries;
@@ -30,6 +31,7 @@ pub(super) const BY_SUBJECT: &[&[FindingKind]] = &[
     tables::KINDS,
     old_primaries::KINDS,
     rollout::KINDS,
+    deploy::KINDS,
     protection::KINDS,
     cluster::KINDS,
 ];

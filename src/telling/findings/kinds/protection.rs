@@ -27,12 +27,14 @@ pub(super) const KINDS: &[FindingKind] = &[
     FindingKind::OBSERVED,
 ];
 
+pub(super) const FROZEN_TOPIC: NoticeTopic = NoticeTopic::new("frozen", Urgency::Warning);
+
 impl FindingKind {
     pub const FROZEN: Self = Self(&Kind {
         in_service: Some(frozen),
         in_cluster: Some(|state| Vec::from_iter(frozen_cluster(state))),
         notice: Some(NoticeRules::new(
-            NoticeTopic::new("frozen", Urgency::Warning),
+            FROZEN_TOPIC,
             0,
             End::AtOnce("automatic switches are allowed again"),
         )),
@@ -45,7 +47,7 @@ impl FindingKind {
 }
 
 fn frozen(survey: &Survey<'_>) -> Option<Finding> {
-    let freeze = survey.service.frozen()?;
+    let freeze = survey.service.lone_freeze()?;
     let text = format!("automatic switches are stopped by {}", freeze.by);
     let finding = Finding::about(Topic::Frozen(Some(survey.name.clone())), text);
     Some(
@@ -140,6 +142,7 @@ fn explanation(survey: &Survey<'_>, defect: &Defect) -> Option<FindingKind> {
     Some(match defect {
         Defect::OnlyObserved if survey.service.config().observe_only => FindingKind::OBSERVED,
         Defect::NotAdopted => FindingKind::NO_VERDICT,
+        Defect::Frozen { .. } if survey.service.deploying_since().is_some() => FindingKind::DEPLOY,
         Defect::Frozen { .. } => FindingKind::FROZEN,
         Defect::Stalled => FindingKind::STUCK,
         Defect::WrongAnswer => FindingKind::WRONG_ANSWER,

@@ -37,6 +37,8 @@ pub struct World {
     /// The last of each endpoint.
     streaks: BTreeMap<EndpointId, Streak>,
     first_seen: BTreeMap<Topic, u64>,
+    /// The end of a script that each endpoint has passed a probe after.
+    passed_after_script: SharedMap<EndpointId, u64>,
 }
 
 struct Streak {
@@ -63,6 +65,7 @@ impl World {
             runs: BTreeMap::new(),
             streaks: BTreeMap::new(),
             first_seen: BTreeMap::new(),
+            passed_after_script: SharedMap::default(),
         };
         for name in (0..services).map(name) {
             let mut service = Box::new(service(name.as_str(), regions));
@@ -196,6 +199,16 @@ impl World {
             }
             run.count += 1;
 
+            let deploys = self.state.services()[&endpoint.service].deploys();
+            let script_ends = deploys.filter_map(|deploy| match deploy.stage {
+                DeployStage::Starting { index, .. } => Some(index),
+                DeployStage::Running | DeployStage::Over { .. } => None,
+            });
+            match script_ends.max().filter(|_| !is_dead) {
+                Some(index) => self.passed_after_script.insert(*id, index),
+                None => drop(self.passed_after_script.remove(id)),
+            }
+
             let began = self.second - u64::from(run.count - 1) * 2;
             if is_dead && run.count == 3 {
                 self.streaks.insert(
@@ -260,6 +273,7 @@ impl World {
                             .map(|it| (it.clone(), Some("REFUSED".into())))
                             .collect(),
                     }),
+                    passed_after_script: self.passed_after_script.clone(),
                     ..SelfCheck::default()
                 }),
                 timing: self
