@@ -260,6 +260,7 @@ mod tests {
                 name: "token".to_owned(),
                 content: token.into(),
             }],
+            secret_files: vec![],
         }
     }
 
