@@ -13,7 +13,7 @@ use crate::standing::Standing;
 use quorate_base::tls::Identity;
 use quorate_inspect::{InspectionRequest, NodeAnswer};
 use quorate_leader::{
-    ProviderTest, ProviderTestError, ProviderTestReport, TestProgress, VerdictChange,
+    FenceOutcome, ProviderTest, ProviderTestError, ProviderTestReport, TestProgress, VerdictChange,
 };
 use quorate_proto::errors::Violation;
 use quorate_proto::raft::EndpointChecks;
@@ -226,6 +226,16 @@ pub trait ProviderCatalog: Send + Sync {
         wanted.clone()
     }
 
+    /// Where the record's fence is, in words.
+    fn fence_place(&self, record: &Record) -> String {
+        record.fence_place()
+    }
+
+    /// Whether the record's provider can delete that.
+    fn deletes_fence(&self, _: &Record) -> bool {
+        true
+    }
+
     /// How long the record's provider usually needs to publish.
     fn publication_time(&self, _: &Record) -> Option<Duration> {
         None
@@ -257,6 +267,15 @@ pub trait Inspector: Send + Sync {
         _wanted: &'a RrSet,
     ) -> BoxFuture<'a, Option<String>> {
         Box::pin(async move { None })
+    }
+
+    /// Deletes the fence of a record, if this node leads and the log allows that.
+    fn delete_fence<'a>(
+        &'a self,
+        _: &'a ServiceName,
+        _: &'a Record,
+    ) -> BoxFuture<'a, Result<FenceOutcome, ClusterError>> {
+        Box::pin(async move { Ok(FenceOutcome::Failed("this node has no provider".to_owned())) })
     }
 
     /// Tests a provider on a scratch name, if this node leads. The caller must not drop the future.

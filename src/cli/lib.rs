@@ -235,8 +235,7 @@ async fn parse_and_run(
     let mut screen = Screen::new(cli.global.output, out, err);
     let connection = cli.global.connection.clone();
     let may_warn = cli.command.warns_of_certificate();
-    let ended = cli
-        .run(&mut screen)
+    let ended = Box::pin(cli.run(&mut screen))
         .await
         .and_then(|exit| screen.out.flush().map(|()| exit).map_err(Failure::from));
     // Only now, because the command may have renewed the certificate.

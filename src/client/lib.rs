@@ -7,6 +7,7 @@ pub mod connect;
 pub mod consequences;
 pub mod context;
 pub mod failure;
+pub mod fences;
 pub mod files;
 pub mod lease_holders;
 pub mod linux;

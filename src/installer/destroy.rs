@@ -1,26 +1,30 @@
-//! `quoratectl cluster destroy`: stops every node and deletes its store. DNS stays as it is.
+//! `quoratectl cluster destroy`: stops every node and deletes its store. The records keep their values.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
 
 use super::inventory::Inventory;
+use super::leftovers::Leftovers;
 use super::members::Members;
 use super::{AtSite, agree_on, machines};
 use quorate_base::runtime::unix_time;
 use quorate_client::backup;
 use quorate_client::connect::Options;
 use quorate_client::failure::{Exit, Failure, usage};
+use quorate_client::fences;
 use quorate_client::files::cannot;
 use quorate_client::lease_holders::Databases;
 use quorate_client::output::{Screen, table};
+use quorate_proto::v1::{Fence, FinalTraffic};
 use quorate_rules::{ClusterId, NodeId, Site};
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  quoratectl cluster destroy prod\n  quoratectl cluster destroy prod --without rome"
+    after_help = "Examples:\n  quoratectl cluster destroy prod\n  quoratectl cluster destroy prod --without rome\n  \
+    quoratectl cluster destroy prod --yes --delete-fences"
 )]
 pub struct Arguments {
     /// The cluster's name, to be sure that you mean this one
@@ -34,6 +38,9 @@ pub struct Arguments {
     /// Go on if no backup can be saved, as after the loss of a majority
     #[arg(long)]
     without_backup: bool,
+    /// Also delete the cluster's `_quorate` TXT records [default: ask; with --yes, leave them]
+    #[arg(long)]
+    delete_fences: bool,
     /// Do not ask whether the plan is right
     #[arg(long, short)]
     yes: bool,
@@ -44,6 +51,9 @@ struct Destroyed {
     removed: Vec<NodeId>,
     /// Where the CA and the last backup are.
     directory: PathBuf,
+    /// This and the fences are empty if the cluster could not be asked.
+    traffic: Vec<FinalTraffic>,
+    fences: Vec<Fence>,
 }
 
 pub(super) async fn run(
@@ -120,6 +130,8 @@ pub(super) async fn run(
     }
 
     warn_of_services(&members, screen).await?;
+    let leftovers = Leftovers::ask(&members.session()?).await;
+    leftovers.warn(screen);
     let rows = present
         .iter()
         .map(|(node, _)| [node.id.to_string(), node.site.to_string(), node.ssh.clone()]);
@@ -134,10 +146,14 @@ pub(super) async fn run(
     };
     let plan = format!(
         "The plan for cluster {name}: stop these nodes, and delete their stores, settings and secrets.\n\n{}\n\
-         A backup is saved first{condition}. DNS is not changed.\n",
-        table(["ID", "SITE", "SSH"], rows)
+         A backup is saved first{condition}.\n{}",
+        table(["ID", "SITE", "SSH"], rows),
+        leftovers.describe(arguments.delete_fences)
     );
     agree_on(&plan, arguments.yes, screen)?;
+    let deletes_fences =
+        arguments.delete_fences || !arguments.yes && leftovers.offer_deletion(screen);
+    let mut left = leftovers.into_known();
 
     let now = unix_time().as_secs();
     let mut directory = std::path::absolute(&inventory.directory)?;
@@ -158,26 +174,45 @@ pub(super) async fn run(
         Err(failure) => screen.warn(format!("no backup was saved: {}", failure.message)),
         Ok(_) => {}
     }
+    // Only the running cluster has the providers' keys. It keeps its failover until its nodes stop.
+    if deletes_fences {
+        left.fences = fences::delete(None, &members.session()?, screen).await?;
+    }
     for (node, host) in &present {
         host.erase(node.id, screen).await?;
     }
-    // Makes room for a new cluster of this name.
     if created_in.as_ref() == Some(&directory) {
-        if let Some(file) = context_file.filter(|file| inventory.is_named_in(file)) {
-            fs::rename(&file, directory.join("context.toml"))
-                .map_err(|error| cannot("move", &file, error))?;
-        }
-        let aside = directory.with_file_name(format!("{name}.removed-{now}"));
-        fs::rename(&directory, &aside).map_err(|error| cannot("move", &directory, error))?;
-        directory = aside;
+        let context_file = context_file.filter(|file| inventory.is_named_in(file));
+        directory = move_aside(&directory, context_file, &format!("{name}.removed-{now}"))?;
     }
-    let removed = present.iter().map(|(node, _)| node.id).collect();
-    screen.answer(&Destroyed { removed, directory }, |it| {
+    let destroyed = Destroyed {
+        removed: present.iter().map(|(node, _)| node.id).collect(),
+        directory,
+        traffic: left.traffic,
+        fences: left.fences,
+    };
+    screen.answer(&destroyed, |destroyed| {
         format!(
-            "cluster {name} was removed\nIts CA and backups are in {}.\n",
-            it.directory.display()
+            "cluster {name} was removed\nIts CA and backups are in {}.\n{}",
+            destroyed.directory.display(),
+            fences::describe_result(&destroyed.fences)
         )
     })
+}
+
+/// Makes room for a new cluster of this name. Returns where the directory is now.
+fn move_aside(
+    directory: &Path,
+    context_file: Option<PathBuf>,
+    new_name: &str,
+) -> Result<PathBuf, Failure> {
+    if let Some(file) = context_file {
+        fs::rename(&file, directory.join("context.toml"))
+            .map_err(|error| cannot("move", &file, error))?;
+    }
+    let aside = directory.with_file_name(new_name);
+    fs::rename(directory, &aside).map_err(|error| cannot("move", directory, error))?;
+    Ok(aside)
 }
 
 async fn warn_of_services(members: &Members, screen: &mut Screen<'_>) -> Result<(), Failure> {

@@ -24,6 +24,7 @@ pub mod internals;
 mod inventory;
 mod keyring;
 mod last_release;
+mod leftovers;
 mod machines;
 mod members;
 mod new_ca;

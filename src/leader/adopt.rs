@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::adopt_choice::Found;
+use super::adopt_choice::{Found, split_off_foreign};
 use super::background::in_turn;
 use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
@@ -119,12 +119,18 @@ impl<L: Log> Leader<L> {
         for (record, reading) in &readings {
             self.note_ttl(name, record, reading).await?;
         }
+        let [own, foreign] = if self.version().skips_foreign_records() {
+            split_off_foreign(&service, &readings)
+        } else {
+            [readings.clone(), vec![]]
+        };
         let found = Found {
             service: &service,
             cluster: &self.context.cluster,
-            readings: &readings,
+            readings: &own,
+            skipped: foreign.len(),
         };
-        let answers = found.answers();
+        let answers = answers_of(&readings);
         let placement = found.placement();
 
         // Once the records are adopted, each reports its own error.
@@ -160,8 +166,12 @@ impl<L: Log> Leader<L> {
             };
             to = first;
         }
-        // Once the restore is confirmed, the records that are behind follow by themselves.
-        if service.is_only_observed() && !service.is_answered(&to, &answers) {
+        if service.is_only_observed() && !foreign.is_empty() {
+            let what = describe_answers(&answers_of(&foreign));
+            self.report_drift(&service, Drift::Foreign(what), &answers)
+                .await?;
+        } else if service.is_only_observed() && !service.is_answered(&to, &answers) {
+            // Once the restore is confirmed, the records that are behind follow by themselves.
             let behind = format!(
                 "{}; all will answer {to} when the restore is confirmed",
                 describe_answers(&answers)
@@ -330,6 +340,13 @@ impl<L: Log> Leader<L> {
         .await
         .map(drop)
     }
+}
+
+fn answers_of(readings: &[(Record, Reading)]) -> Vec<(&Record, Option<&RrSet>)> {
+    let readings = readings.iter();
+    readings
+        .map(|(record, reading)| (record, reading.rrset.as_ref()))
+        .collect()
 }
 
 fn not_one_region(found: &[(&Record, Option<&RrSet>)]) -> String {

@@ -6,12 +6,46 @@ use quorate_rules::{ClusterId, Epoch, LogTime, Placement, Record, RrSet, Service
 pub(super) struct Found<'a> {
     pub service: &'a ServiceState,
     pub cluster: &'a ClusterId,
-    /// Of the records that could be read.
+    /// Of the records that could be read, without those that are skipped.
     pub readings: &'a [(Record, Reading)],
+    /// How many more were read.
+    pub skipped: usize,
+}
+
+/// The readings that say where a restored service is, and those of records that others have pointed elsewhere.
+///
+/// With steps, each record counts: the fence of any one may show a later promotion.
+pub(super) fn split_off_foreign(
+    service: &ServiceState,
+    readings: &[(Record, Reading)],
+) -> [Vec<(Record, Reading)>; 2] {
+    let is_elsewhere = |(record, reading): &(Record, Reading)| {
+        let found = reading.rrset.as_ref();
+        found.is_some_and(|found| service.is_elsewhere(record, found))
+    };
+    let (foreign, own): (Vec<_>, Vec<_>) = readings.iter().cloned().partition(is_elsewhere);
+
+    let file = service.config();
+    let has_traffic = own.iter().any(|(_, reading)| reading.rrset.is_some());
+    if is_restored(service) && has_traffic && !file.has_steps() && !file.observe_only {
+        [own, foreign]
+    } else {
+        [readings.to_vec(), vec![]]
+    }
+}
+
+fn is_restored(service: &ServiceState) -> bool {
+    service
+        .switches()
+        .any(|switch| is_inherited(service, switch))
+}
+
+fn is_inherited(service: &ServiceState, switch: &Switch) -> bool {
+    switch.epoch.incarnation() < service.epoch().incarnation()
 }
 
 impl<'a> Found<'a> {
-    pub fn answers(&self) -> Vec<(&'a Record, Option<&'a RrSet>)> {
+    fn answers(&self) -> Vec<(&'a Record, Option<&'a RrSet>)> {
         self.answers_that(|_| true)
     }
 
@@ -21,7 +55,7 @@ impl<'a> Found<'a> {
     /// newest decision that any of them shows counts, and the others follow when they can. A service with steps waits for all:
     /// an unread record may show a later promotion.
     pub fn placement(&self) -> Option<Placement> {
-        let is_complete = self.readings.len() == self.service.config().records.len();
+        let is_complete = self.readings.len() + self.skipped == self.service.config().records.len();
         if is_complete && let Some(agreed) = self.service.answered_placement(&self.answers()) {
             return Some(agreed);
         }
@@ -62,15 +96,10 @@ impl<'a> Found<'a> {
     /// Without fences, only the backup shows that the records are the cluster's own.
     fn placement_without_fences(&self) -> Option<Placement> {
         let service = self.service;
-        let is_restored = service.switches().any(|switch| self.is_inherited(switch));
-        if !is_restored || service.config().has_steps() || self.is_blank() {
+        if !is_restored(service) || service.config().has_steps() || self.is_blank() {
             return None;
         }
         service.answered_placement(&self.answers())
-    }
-
-    fn is_inherited(&self, switch: &Switch) -> bool {
-        switch.epoch.incarnation() < self.service.epoch().incarnation()
     }
 
     /// Why the writer may be elsewhere than the records say.
@@ -115,7 +144,7 @@ impl<'a> Found<'a> {
         let last = service
             .switches()
             .find(has_acted)
-            .filter(|last| self.is_inherited(last))?;
+            .filter(|last| is_inherited(service, last))?;
         let fences = self
             .readings
             .iter()

@@ -64,12 +64,17 @@ pub(super) struct Assignment<'a> {
     pub outcomes: Arc<WriteOutcomes>,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct AssignedRecord {
     pub record: Record,
     pub rrset: RrSet,
     pub progress: Progress,
     /// Whether somebody else has changed it since the provider held the decision.
     pub is_changed: bool,
+    /// Whether the decision goes on without it.
+    pub is_skipped: bool,
+    /// Whether Quorate could not overwrite that change.
+    pub is_out_of_reach: bool,
     /// Whether a nameserver answers something else.
     pub is_contradicted: bool,
 }
@@ -230,6 +235,10 @@ impl<L: Log> Leader<L> {
                         rrset,
                         progress: known.progress(),
                         is_changed: known.change().is_some(),
+                        is_skipped: known.is_skipped(),
+                        is_out_of_reach: known
+                            .change()
+                            .is_some_and(|change| change.is_out_of_reach),
                         is_contradicted: known.answers().iter().any(NameserverLine::contradicts),
                     });
                 }
@@ -313,18 +322,30 @@ impl<L: Log> Leader<L> {
         let results = self.write_unwritten(assignment).await?;
         for (assigned, result) in assignment.unwritten().zip(results) {
             let record = &assigned.record;
-            let report = match result {
-                Ok(()) => RecordReport::Held {
+            let found = match result {
+                Ok(()) => vec![RecordReport::Held {
                     receipt: outcomes.receipt(record),
-                },
-                Err(failed) => RecordReport::Failed {
-                    why: obstacle.insert(failed).text.clone(),
-                },
+                }],
+                Err(failed) => {
+                    let excuse = self.reports_instead_of(assignment.order(assigned), &failed);
+                    let excuse = Box::pin(excuse).await?;
+                    if excuse.is_some() {
+                        // The log refuses a skip if the other records have changed meanwhile.
+                        attempts.writes.put_off(None);
+                    }
+                    excuse.unwrap_or_else(|| {
+                        let why = obstacle.insert(failed).text.clone();
+                        vec![RecordReport::Failed { why }]
+                    })
+                }
             };
-            reports.push((record.clone(), report));
+            reports.extend(found.into_iter().map(|report| (record.clone(), report)));
         }
 
-        if let Some(Obstacle { text, retry_after }) = obstacle {
+        if let Some(Obstacle {
+            text, retry_after, ..
+        }) = obstacle
+        {
             if retry_after.is_some() {
                 attempts.write_turn.note_pause();
             }
@@ -411,8 +432,12 @@ impl<L: Log> Leader<L> {
 
         let mut reports = vec![];
         for assigned in assignment.written() {
-            let report = self.check_record(assignment.order(assigned)).await?;
-            reports.push((assigned.record.clone(), report));
+            let found = self.check_owner(assignment, assigned).await?;
+            reports.extend(
+                found
+                    .into_iter()
+                    .map(|report| (assigned.record.clone(), report)),
+            );
         }
         let has_change = reports
             .iter()
@@ -441,7 +466,7 @@ impl<L: Log> Leader<L> {
         if has_high_ttl || self.service_is(name, has_left_something) {
             let answered = assignment
                 .written()
-                .filter(|record| record.progress == Progress::Answered);
+                .filter(|record| record.progress == Progress::Answered && !record.is_skipped);
             self.ask_nameservers(assignment, answered).await?;
         }
         Ok(())

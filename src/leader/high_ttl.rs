@@ -62,7 +62,10 @@ impl<L: Log> Leader<L> {
     ) -> Result<(), Interruption> {
         let has_exact_answer = replies.iter().any(|reply| reply.line.agrees);
         let mut highest = None;
-        for NameserverReply { line, higher_ttl } in replies.iter_mut() {
+        for NameserverReply {
+            line, higher_ttl, ..
+        } in replies.iter_mut()
+        {
             if let Some(ttl) = *higher_ttl
                 && (is_urgent || !self.may_be_earlier_ttl(order, ttl, has_exact_answer))
             {

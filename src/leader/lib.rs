@@ -19,6 +19,8 @@ mod bursts;
 mod changes;
 mod delivery;
 mod dispatch;
+mod fences;
+mod foreign;
 mod gates;
 mod guards;
 mod high_ttl;
@@ -55,8 +57,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
+pub use fences::FenceOutcome;
 pub use guards::Guards;
-pub use nameservers::NameserverReply;
+pub use nameservers::{NameData, NameserverReply};
 pub use provider_test::{ProviderTest, ProviderTestError, ProviderTestReport, TestProgress};
 pub use reminders::Reminders;
 pub use reports::ReportReply;
@@ -127,6 +130,7 @@ pub trait Nameservers: Send + Sync {
         let reply = |line| NameserverReply {
             line,
             higher_ttl: None,
+            data: None,
         };
         let lines = self.ask(record, wanted).await;
         lines.into_iter().map(reply).collect()

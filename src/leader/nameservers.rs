@@ -12,6 +12,16 @@ pub struct NameserverReply {
     pub line: NameserverLine,
     /// Its TTL, if the line disagrees only because that is higher than the wanted one.
     pub higher_ttl: Option<u32>,
+    /// `None` if the name itself has no such record, or the nameserver does not speak for the zone.
+    pub data: Option<NameData>,
+}
+
+/// What a zone has for a name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NameData {
+    Values(RrSet),
+    /// A CNAME, where the question was about another type.
+    Alias,
 }
 
 #[async_trait]
@@ -37,13 +47,18 @@ impl Nameservers for NameserverClient {
                 ""
             };
             let higher_ttl = higher_ttl(&answer.answer, wanted);
+            let data = name_data(&answer.answer).filter(|_| !answer.is_from_wildcard);
             let line = NameserverLine {
                 record: record.to_string(),
                 server: answer.server,
                 answer: format!("{}{origin}", describe(&answer.answer)),
                 agrees: answer.answer.agrees_with(wanted),
             };
-            NameserverReply { line, higher_ttl }
+            NameserverReply {
+                line,
+                higher_ttl,
+                data,
+            }
         };
         let answers = self.ask_all_for(record, wanted).await;
         answers.into_iter().map(reply).collect()
@@ -74,6 +89,21 @@ impl Nameservers for NameserverClient {
 
     async fn knows_name(&self, record: &Record) -> bool {
         self.has_name(record).await
+    }
+}
+
+fn name_data(answer: &Answer) -> Option<NameData> {
+    match answer {
+        Answer::Values {
+            ttl,
+            values,
+            authoritative: true,
+        } => Some(NameData::Values(RrSet {
+            ttl: *ttl,
+            values: values.clone(),
+        })),
+        Answer::Alias(_) => Some(NameData::Alias),
+        Answer::Values { .. } | Answer::NoData | Answer::Error(_) => None,
     }
 }
 

@@ -58,7 +58,7 @@ pub fn may_replace(
         return true;
     };
     let known = service.delivery().record(record);
-    let is_being_switched = known.is_some_and(|known| !known.is_held());
+    let is_being_switched = known.is_some_and(awaits_write);
     let has_value_that_leaves =
         || service.dead_region_in(rrset).is_some() || service.region_left_out_in(rrset).is_some();
     if service.is_ours(record, rrset) || is_being_switched && has_value_that_leaves() {
@@ -76,6 +76,11 @@ pub fn may_replace(
     fence.cluster == *cluster && (is_late_write || is_interrupted || is_inherited)
 }
 
+/// Whether the decision in effect is not in the record yet. A skipped record gets it as soon as its values allow that.
+pub(super) fn awaits_write(known: &RecordDelivery) -> bool {
+    !known.is_held() || known.is_skipped()
+}
+
 /// Whether a switch finds the record with nothing but dead servers of a standby, which it may overwrite too.
 pub(super) fn corrects_dead_standby(
     state: &State,
@@ -85,7 +90,7 @@ pub(super) fn corrects_dead_standby(
 ) -> bool {
     let known = service.delivery().record(record);
     let standby = |rrset| state.placer(service).standby_with_dead_values(rrset);
-    known.is_some_and(|known| !known.is_held()) && found.rrset.as_ref().and_then(standby).is_some()
+    known.is_some_and(awaits_write) && found.rrset.as_ref().and_then(standby).is_some()
 }
 
 /// Why the cluster and incarnation of `ours` must not write the record: somebody else's fence, or a text that is not a fence.

@@ -3,7 +3,7 @@
 use tracing::warn;
 
 use super::high_ttl::with_higher_ttl;
-use super::plan::{fence_conflict, may_replace};
+use super::plan::{awaits_write, fence_conflict, may_replace};
 use super::write::{Interruption, Obstacle, Order, TEXT_LIMIT, corrects_drift};
 use super::{Leader, Log};
 use quorate_base::process::{Purpose, with_purpose};
@@ -18,7 +18,7 @@ impl<L: Log> Leader<L> {
     pub(super) async fn check_record(
         &self,
         order: Order<'_>,
-    ) -> Result<RecordReport, Interruption> {
+    ) -> Result<Result<RecordReport, Obstacle>, Interruption> {
         let Order {
             service: name,
             record,
@@ -27,20 +27,27 @@ impl<L: Log> Leader<L> {
         } = order;
         let provider = match self.provider(name, record) {
             Ok(provider) => provider,
-            Err(obstacle) => return Ok(failed(obstacle)),
+            Err(obstacle) => return Ok(Err(obstacle)),
         };
         let read = async {
             let _turn = self.bursts.read_turn(record).await;
             with_purpose(Purpose::Background, provider.read(record)).await
         };
         // A new decision must not wait for a slow answer.
-        let reading = match self
+        let mut reading = match self
             .unless_superseded(name, fence.epoch, Box::pin(read))
             .await?
         {
             Ok(reading) => reading,
-            Err(error) => return Ok(failed(Obstacle::of_provider(record, &error))),
+            Err(error) => return Ok(Err(Obstacle::of_provider(record, &error))),
         };
+
+        // Asked after the read, because the log allows a deletion before it is sent.
+        let may_lack_fence =
+            |service: &ServiceState| service.delivery().may_lack_fences(self.now());
+        if reading.fence == FenceReading::Absent && self.service_is(name, may_lack_fence) {
+            reading.fence = FenceReading::Present(fence.clone());
+        }
 
         self.note_fence_ahead(order, &reading).await?;
         self.note_ttl(name, record, &reading).await?;
@@ -82,16 +89,16 @@ impl<L: Log> Leader<L> {
             &reading,
             is_nobodys,
         ) {
-            SyncStatus::InSync => return Ok(held),
+            SyncStatus::InSync => return Ok(Ok(held)),
             SyncStatus::Outdated(why) => {
                 warn!(service = %name, epoch = %fence.epoch, "{why}: writing it again");
                 if let Err(obstacle) = Box::pin(self.write_again(order, overwrites)).await? {
-                    return Ok(failed(obstacle));
+                    return Ok(Err(obstacle));
                 }
                 if let Some(values) = late_write {
                     self.forget_late_write(order, values).await?;
                 }
-                return Ok(held);
+                return Ok(Ok(held));
             }
             SyncStatus::Drift(what) if overwrites => {
                 warn!(service = %name, "{what}: correcting it, as the service's policy says");
@@ -103,7 +110,7 @@ impl<L: Log> Leader<L> {
                                 .writes(name, fence.epoch)
                                 .expect_high_ttl(record, true);
                         }
-                        return Ok(held);
+                        return Ok(Ok(held));
                     }
                     Err(Obstacle { text, .. }) => {
                         // The policy says what to do, so nothing follows or restores it.
@@ -113,15 +120,16 @@ impl<L: Log> Leader<L> {
                             is_foreign: false,
                             targets: self.targets_of_change(order, &reading).await?,
                             is_elsewhere: false,
+                            is_out_of_reach: false,
                         };
-                        return Ok(RecordReport::Changed(change));
+                        return Ok(Ok(RecordReport::Changed(change)));
                     }
                 }
             }
             SyncStatus::Drift(what) => what,
         };
         let change = self.describe_change(order, &reading, &what).await?;
-        Ok(RecordReport::Changed(change))
+        Ok(Ok(RecordReport::Changed(change)))
     }
 
     /// Logs the values that refuse a write, because alarms follow what users get.
@@ -142,16 +150,22 @@ impl<L: Log> Leader<L> {
             known.is_some_and(|known| {
                 let ends_doubt =
                     change.has_all_targets() && known.regions_under_way().next().is_some();
-                !known.is_held() && (known.change() != Some(&change) || ends_doubt)
+                awaits_write(known) && (known.change() != Some(&change) || ends_doubt)
             })
         });
         if is_news {
-            // A change takes the place of the record's error.
-            let reports = [RecordReport::Changed(change), failed(Obstacle::new(why))];
+            // A change takes the place of the record's error. A skip takes it back in the same entry, so that no alarm begins.
+            let mut reports = vec![RecordReport::Changed(change), failed(Obstacle::new(why))];
+            if self.version().skips_foreign_records() {
+                reports.push(RecordReport::Skipped);
+            }
             let action = Action::Delivery {
                 service: name.clone(),
                 epoch: order.fence.epoch,
-                reports: reports.map(|report| (record.clone(), report)).into(),
+                reports: reports
+                    .into_iter()
+                    .map(|report| (record.clone(), report))
+                    .collect(),
             };
             self.propose(action).await?;
         }
@@ -168,10 +182,8 @@ impl<L: Log> Leader<L> {
         let targets = self.targets_of_change(order, reading).await?;
         self.with_service(order.service, |state, service| {
             let is_foreign = found.is_some_and(|found| !service.is_ours(record, found));
-            // The former values of a dead region are no targets, and harm users all the same.
-            let is_elsewhere = is_foreign
-                && targets.is_empty()
-                && found.is_some_and(|found| service.dead_region_in(found).is_none());
+            let is_elsewhere = targets.is_empty()
+                && found.is_some_and(|found| service.is_elsewhere(record, found));
             OutsideChange {
                 what: clip(what, TEXT_LIMIT),
                 region: found
@@ -180,6 +192,7 @@ impl<L: Log> Leader<L> {
                 is_foreign,
                 targets,
                 is_elsewhere,
+                is_out_of_reach: false,
             }
         })
         .ok_or(Interruption::Superseded)
@@ -261,7 +274,7 @@ fn region_of_change<'s>(
         .or_else(|| state.placer(service).standby_with_dead_values(found))
 }
 
-fn failed(obstacle: Obstacle) -> RecordReport {
+pub(super) fn failed(obstacle: Obstacle) -> RecordReport {
     RecordReport::Failed { why: obstacle.text }
 }
 

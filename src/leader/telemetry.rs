@@ -32,6 +32,7 @@ pub(super) fn log_report(service: &ServiceState, record: &Record, report: &Recor
         RecordReport::Held { .. }
         | RecordReport::Unsent
         | RecordReport::Sending
+        | RecordReport::Skipped
         | RecordReport::FenceAhead(_)
         | RecordReport::HighTtl(_)
         | RecordReport::PublicationTime(_)

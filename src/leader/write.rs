@@ -59,6 +59,16 @@ pub(super) struct Obstacle {
     pub text: String,
     /// The pause that the provider asked for.
     pub retry_after: Option<Duration>,
+    pub kind: ObstacleKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ObstacleKind {
+    /// The provider is away or busy.
+    Transient,
+    /// The record was read, and its values are somebody else's.
+    ForeignValues,
+    Other,
 }
 
 impl Obstacle {
@@ -66,12 +76,19 @@ impl Obstacle {
         Self {
             text: clip(text, TEXT_LIMIT),
             retry_after: None,
+            kind: ObstacleKind::Other,
         }
     }
 
     pub(super) fn of_provider(record: &Record, error: &ProviderError) -> Self {
+        let kind = if error.retryable() {
+            ObstacleKind::Transient
+        } else {
+            ObstacleKind::Other
+        };
         Self {
             retry_after: error.retry_after(),
+            kind,
             ..Self::new(&format!("{record}: {error}"))
         }
     }
@@ -84,6 +101,7 @@ impl Obstacle {
         );
         Self {
             retry_after: Some(pause),
+            kind: ObstacleKind::Transient,
             ..Self::new(&text)
         }
     }
@@ -108,12 +126,20 @@ pub(super) enum Attempt {
     NotInSync(Reading),
     /// Quorate must not write the record.
     Forbidden(String),
+    /// The same, because its values are somebody else's.
+    Foreign(String),
     Failed(ProviderError),
 }
 
 /// Whether the policy lets Quorate overwrite values that were changed outside it.
 pub(super) fn corrects_drift(service: &ServiceState) -> bool {
     service.config().policy.drift == DriftPolicy::Correct
+}
+
+/// Whether the policy or a person lets the decision in effect replace values of others.
+pub(super) fn overwrites_foreign_values(service: &ServiceState) -> bool {
+    let open = service.open();
+    corrects_drift(service) || open.is_some_and(|open| open.cause.overrides(Rule::Drift))
 }
 
 impl<L: Log> Leader<L> {
@@ -123,12 +149,7 @@ impl<L: Log> Leader<L> {
         order: Order<'_>,
         outcomes: &WriteOutcomes,
     ) -> Result<Result<(), Obstacle>, Interruption> {
-        let overwrites = self.service_is(order.service, |service| {
-            corrects_drift(service)
-                || service
-                    .open()
-                    .is_some_and(|open| open.cause.overrides(Rule::Drift))
-        });
+        let overwrites = self.service_is(order.service, overwrites_foreign_values);
         let effort = Effort {
             writes: WRITE_ATTEMPTS,
             overwrites,
@@ -196,6 +217,12 @@ impl<L: Log> Leader<L> {
                     });
                 }
                 Attempt::Forbidden(why) => return Ok(Err(Obstacle::new(&why))),
+                Attempt::Foreign(why) => {
+                    return Ok(Err(Obstacle {
+                        kind: ObstacleKind::ForeignValues,
+                        ..Obstacle::new(&why)
+                    }));
+                }
                 Attempt::Failed(
                     error @ (ProviderError::Stale(_) | ProviderError::Indeterminate(_)),
                 ) => {
@@ -262,7 +289,7 @@ impl<L: Log> Leader<L> {
             WriteDecision::Changed(why) => {
                 let why = format!("{why}; {}", overwrite_advice(service));
                 Box::pin(self.note_refusal(order, &found, &why)).await?;
-                Ok(Attempt::Forbidden(why))
+                Ok(Attempt::Foreign(why))
             }
             WriteDecision::Superseded(later) => Ok(Attempt::Forbidden(format!(
                 "{record} already carries epoch {later}, and this switch has epoch {}",

@@ -21,7 +21,7 @@ use quorate_api::standing::Standing;
 use quorate_base::runtime::WallClock;
 use quorate_inspect::allowance::is_unmetered;
 use quorate_inspect::{InspectionRequest, NodeAnswer};
-use quorate_leader::{ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
+use quorate_leader::{FenceOutcome, ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
 use quorate_proto::raft::EndpointChecks;
 use quorate_proto::v1;
 use quorate_proto::v1::ReadInfo;
@@ -242,6 +242,25 @@ impl ProviderCatalog for Node {
         self.inspect_context.providers.get(name).is_some()
     }
 
+    fn fence_place(&self, record: &Record) -> String {
+        let txt = record.fence_place();
+        let Some(provider) = self.inspect_context.providers.get(&record.provider) else {
+            return txt;
+        };
+        let place = provider.fence_place(record);
+        // Only a person's own program or webhook knows where it keeps the fence of a DNS record.
+        if place != txt && record.rtype.is_in_dns() && !provider.keeps_fence_in_record() {
+            format!("{place} (in DNS: {txt})")
+        } else {
+            place
+        }
+    }
+
+    fn deletes_fence(&self, record: &Record) -> bool {
+        let provider = self.inspect_context.providers.get(&record.provider);
+        provider.is_some_and(|provider| provider.deletes_fence(record))
+    }
+
     fn call_limit_warnings(&self, new: &Service) -> Vec<String> {
         let plans = self.raft.with_state(|state| {
             let services = state.services().values().map(ServiceState::config);
@@ -305,6 +324,18 @@ impl Inspector for Node {
         wanted: &'a RrSet,
     ) -> BoxFuture<'a, Option<String>> {
         Box::pin(self.inspect_context.wildcard_answer(record, wanted))
+    }
+
+    fn delete_fence<'a>(
+        &'a self,
+        service: &'a ServiceName,
+        record: &'a Record,
+    ) -> BoxFuture<'a, Result<FenceOutcome, ClusterError>> {
+        Box::pin(async move {
+            let leader = self.local_leader().await.ok_or_else(|| self.no_leader())?;
+            let outcome = leader.delete_fence(service, record).await;
+            outcome.map_err(|_| ClusterError::OutcomeUnknown)
+        })
     }
 
     fn test_provider<'a>(

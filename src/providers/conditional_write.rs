@@ -185,6 +185,20 @@ impl ConditionalWrite {
     }
 }
 
+/// Refuses the deletion of a fence that is not what was read.
+pub(super) fn require_fence(
+    record: &Record,
+    expected: &FencingToken,
+    now: &FenceReading,
+) -> Result<()> {
+    if matches!(now, FenceReading::Present(found) if found == expected) {
+        return Ok(());
+    }
+    Err(ProviderError::Stale(format!(
+        "the fence of {record} is not `{expected}` any more"
+    )))
+}
+
 /// Refuses a record that DNS cannot have.
 pub(super) fn require_dns(record: &Record) -> Result<()> {
     if record.rtype.is_in_dns() {

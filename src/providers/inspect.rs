@@ -236,6 +236,14 @@ impl Inspector {
         self.0.fence_place(record)
     }
 
+    pub fn deletes_fence(&self, record: &Record) -> bool {
+        self.0.deletes_fence(record)
+    }
+
+    pub fn keeps_fence_in_record(&self) -> bool {
+        self.0.keeps_fence_in_record()
+    }
+
     pub fn kind(&self) -> &'static str {
         self.0.kind()
     }

@@ -8,8 +8,8 @@ use time::OffsetDateTime;
 
 use super::budget::{Budget, CheckPrice, Prices};
 use super::inspect::{Finding, Grant, subject};
-use super::{ConditionalWrite, ProviderError, Reading, Result, ZoneListing};
-use quorate_rules::{ClusterId, DomainName, Record, RegionName, RrSet, ServiceName};
+use super::{ConditionalWrite, FenceReading, ProviderError, Reading, Result, ZoneListing};
+use quorate_rules::{ClusterId, DomainName, FencingToken, Record, RegionName, RrSet, ServiceName};
 
 /// How long each call to a provider may take, unless configured.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -137,6 +137,25 @@ pub trait Provider: Send + Sync + fmt::Debug {
     /// Where the fence of a record is, in words for a person who must look at it or remove it.
     fn fence_place(&self, record: &Record) -> String {
         record.fence_place()
+    }
+
+    /// Whether the fence of this record is a TXT record that [`Self::delete_fence`] can delete.
+    fn deletes_fence(&self, _: &Record) -> bool {
+        false
+    }
+
+    /// Reads only the fence. That may work where the record cannot be read.
+    async fn read_fence(&self, record: &Record) -> Result<FenceReading> {
+        Ok(self.read(record).await?.fence)
+    }
+
+    /// Deletes the fence if it still is `expected`, as strictly as the grade allows. It never touches the record's values.
+    async fn delete_fence(&self, record: &Record, _expected: &FencingToken) -> Result<()> {
+        let message = format!("Quorate cannot delete {}", self.fence_place(record));
+        Err(ProviderError::permanent(
+            message,
+            "delete it at the provider",
+        ))
     }
 
     /// The same provider, with every request naming this service; `None` if requests name no service. Call

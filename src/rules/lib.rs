@@ -72,7 +72,7 @@ pub use self::decision::switch::{Inherited, Intent, Switch, SwitchStatus};
 pub use self::decision::target::{DrainTarget, TargetName};
 pub use self::delivery::high_ttl::HighTtl;
 pub use self::delivery::record::{OutsideChange, Progress, RecordDelivery, RecordReport};
-pub use self::delivery::records::Delivery;
+pub use self::delivery::records::{Delivery, FENCE_ABSENCE};
 pub use self::delivery::resets::Corrections;
 pub use self::health::counting::ServiceHealth;
 pub use self::health::degradation::Degradation;

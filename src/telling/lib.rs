@@ -63,3 +63,4 @@ pub use self::status::survivors::{Gap, Risk};
 pub use self::status::switch::describe_switch;
 pub use self::status::version::describe_version;
 pub use self::wording::Describe;
+pub use self::wording::records::describe_records;

@@ -33,6 +33,7 @@ mod isolation;
 mod killed;
 mod lease_run;
 mod leases;
+mod leaving;
 mod limits;
 mod live_traffic;
 mod log_names;

@@ -1,6 +1,7 @@
 //! What `provider test` needs from a provider: a held write reaches the server, and a removal takes only what was read.
+//! The deletion of a fence alone is tested here too.
 
-use quorate::providers::{ConditionalWrite, FenceReading, Grade, ProviderError, Reading};
+use quorate::providers::{ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading};
 use quorate::rules::{Epoch, FencingToken, Record, RecordValue, RrSet};
 
 use super::contract::{CLUSTER, Subject};
@@ -68,7 +69,46 @@ pub async fn holds_and_removes(subject: Option<Box<dyn Subject>>) {
     scratch.remove(&record, &now).await.expect(name);
     assert_eq!(provider.read(&record).await.unwrap(), nothing, "{name}");
     scratch.remove(&record, &nothing).await.expect(name);
+    if provider.deletes_fence(&record) {
+        deletes_only_the_fence(provider.as_ref(), &record, first).await;
+    }
     assert_eq!(subject.truth().await, neighbour, "{name}");
+}
+
+async fn deletes_only_the_fence(provider: &dyn Provider, record: &Record, value: &str) {
+    let name = provider.kind();
+    let write = change(record, &provider.read(record).await.unwrap(), value, 5);
+    provider.write(&write).await.expect(name);
+    let written = provider.read(record).await.unwrap();
+
+    let of_other_cluster = FencingToken {
+        cluster: "other".parse().unwrap(),
+        ..write.fence.clone()
+    };
+    let stale = provider.delete_fence(record, &of_other_cluster).await;
+    assert!(
+        matches!(stale, Err(ProviderError::Stale(_))),
+        "{name}: {stale:?}"
+    );
+    assert_eq!(
+        provider.read_fence(record).await.unwrap(),
+        written.fence,
+        "{name}"
+    );
+
+    provider
+        .delete_fence(record, &write.fence)
+        .await
+        .expect(name);
+    let without_fence = Reading {
+        fence: FenceReading::Absent,
+        ..written
+    };
+    assert_eq!(
+        provider.read(record).await.unwrap(),
+        without_fence,
+        "{name}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

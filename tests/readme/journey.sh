@@ -104,7 +104,12 @@ END
     on laptop nft "$wall"
     refused 'no backup' 5 'nothing was deleted' 'quoratectl cluster destroy prod --yes'
     on laptop nft delete table ip wall
+    refused 'it asks' 3 'needs a confirmation' 'quoratectl cluster destroy prod --delete-fences'
+    grep -q 'TRAFFIC STAYS IN A STANDBY for app' "$scratch/out" || fail 'the plan says where traffic is' laptop
+    grep -q 'the TXT _quorate.app.example.com' "$scratch/out" || fail 'the plan names the fence' laptop
+    check 'the fence is still there' <<< 'dig +short @192.0.2.53 _quorate.app.example.com TXT | grep cluster=prod'
     follow cluster.md 'cluster destroy'
+    check 'the fence is gone' '^0$' <<< 'dig +short @192.0.2.53 _quorate.app.example.com TXT | wc -l'
     for id in 1 2 4 5 6; do
         on "node-$id" sh -c '! systemctl is-active quorated 2> /dev/null && test ! -e /var/lib/quorate/identity && ! grep -rqs . /etc/quorate' ||
             fail 'the node and its secrets are gone' "node $id"

@@ -112,6 +112,15 @@ impl Facts {
         Ok(match fact {
             ServiceFact::Dns(provider) => Some(list(history(world, app, *provider)?.last())),
             ServiceFact::History(provider) => Some(list(history(world, app, *provider)?)),
+            ServiceFact::Fences => {
+                let records = world.records.of(app);
+                Some(
+                    records
+                        .filter(|(_, record)| record.fence.is_some())
+                        .count()
+                        .to_string(),
+                )
+            }
             ServiceFact::Causes => switches.map(|all| list(all.map(|switch| &switch.cause))),
             ServiceFact::Decisions => switches.map(|all| list(all.map(|switch| &switch.to))),
             ServiceFact::Status(path) => field(&service.map(|service| &service.verdict), path)?,

@@ -8,7 +8,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
 use super::auth::split_caller;
-use super::{answers, audit, drains, parse, provider_test, providers};
+use super::{answers, audit, drains, leaving, parse, provider_test, providers};
 use crate::cluster::{Cluster, ClusterError};
 use crate::convert::{self, texts};
 use crate::lease_holders::LeaseHolders;
@@ -700,6 +700,28 @@ impl AdminService for Admin {
         let holder = parse::holder(request.holder)?;
         self.operations.reinstate(&caller, holder).await?;
         Ok(Response::new(v1::ReinstateResponse {}))
+    }
+
+    async fn preview_destroy(
+        &self,
+        request: Request<v1::PreviewDestroyRequest>,
+    ) -> Reply<v1::PreviewDestroyResponse> {
+        let (caller, _) = split_caller(request)?;
+        let preview = self.operations.preview_destroy(&caller).await?;
+        Ok(Response::new(leaving::preview(preview)))
+    }
+
+    type DeleteFencesStream = Messages<v1::DeleteFencesResponse>;
+
+    async fn delete_fences(
+        &self,
+        request: Request<v1::DeleteFencesRequest>,
+    ) -> Reply<Self::DeleteFencesStream> {
+        let (caller, request) = split_caller(request)?;
+        let service = parse::optional_name("service", &request.service)?;
+        let fences = self.operations.delete_fences(&caller, service).await?;
+        let messages = fences.map(|fence| Ok(leaving::deletion(fence?)));
+        Ok(Response::new(messages.boxed()))
     }
 
     async fn list_revocations(

@@ -44,7 +44,7 @@ pub fn access(path: &str) -> Option<Access> {
         | (
             "quorate.v1.AdminService",
             "ListServices" | "ListMembers" | "ListAuditLog" | "ListProviders" | "ListRegions"
-            | "ListServers" | "ListRevocations" | "PreviewVersion",
+            | "ListServers" | "ListRevocations" | "PreviewVersion" | "PreviewDestroy",
         )
         | (
             "quorate.v1.HistoryService",
@@ -68,7 +68,7 @@ pub fn access(path: &str) -> Option<Access> {
         ) => Permission::Deploy.roles(),
         (
             "quorate.v1.AdminService",
-            "PreviewService" | "ApplyService" | "RemoveService" | "ListZone",
+            "PreviewService" | "ApplyService" | "RemoveService" | "ListZone" | "DeleteFences",
         ) => Permission::ChangeServices.roles(),
         (
             "quorate.v1.AdminService",

@@ -19,6 +19,7 @@ mod handoff;
 pub mod history;
 mod incidents;
 mod lease;
+mod leaving;
 mod manual_switch;
 mod open_calls;
 pub(crate) mod parse;

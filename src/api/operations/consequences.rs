@@ -258,6 +258,7 @@ pub(super) fn of_service(
         Some(new) if lifts_hold(action) => {
             let mut remaining = holds::in_force(&after, new);
             let first = moves.iter().find(|coming| is_news(coming));
+            let first = first.filter(|_| !state.checks(old).skips_foreign_records());
             remaining.extend(first.and_then(|coming| holds::foreign_values(old, &coming.to)));
             remaining
         }

@@ -15,7 +15,7 @@ use quorate_rules::{
     Action, Actor, Cause, Epoch, Intent, Placement, Refusal, RegionName, ServiceName, ServiceState,
     join,
 };
-use quorate_telling::{ClusterState, Describe, Homecoming};
+use quorate_telling::{ClusterState, Describe, Homecoming, describe_records};
 
 /// How many switches wait for the log at a time.
 const PROPOSALS: usize = 64;
@@ -149,6 +149,22 @@ fn select(
     })
 }
 
+/// The records that do not go home with the others.
+fn describe_foreign(service: &ServiceState) -> Option<String> {
+    let records = describe_records(service.delivery().foreign_records())?;
+    Some(format!("somebody else's values stay in {records}"))
+}
+
+/// The records that others have set to another region or TTL. A switch writes them as any other.
+fn describe_replaced(service: &ServiceState) -> Option<String> {
+    let records = service.delivery().records().iter();
+    let changed = records.filter(|record| record.change().is_some_and(|change| !change.is_foreign));
+    Some(format!(
+        "it replaces the change of {}",
+        describe_records(changed)?
+    ))
+}
+
 impl Plan {
     fn new(state: &ClusterState, name: &ServiceName, cause: &Cause) -> Self {
         let mut plan = Self {
@@ -171,6 +187,7 @@ impl Plan {
         match state.homecoming(service) {
             // Steps may be left after the nameservers answer home.
             Homecoming::AtHome if state.sequencer(service).next_move().is_none() => {
+                plan.answer.detail = describe_foreign(service);
                 plan.with_status(HomeStatus::Home)
             }
             Homecoming::Held(why) => plan.held(why),
@@ -213,7 +230,14 @@ impl Plan {
             self.answer.pauses_writes = procedure.moves_writer();
         }
         let left_out = to.dropped.get(&to.primary);
-        self.answer.detail = left_out.map(|servers| format!("without {}", join(servers, ", ")));
+        let left_out = left_out.map(|servers| format!("without {}", join(servers, ", ")));
+        let remarks = [
+            left_out,
+            describe_foreign(service),
+            describe_replaced(service),
+        ];
+        let remarks = join(remarks.into_iter().flatten(), "; ");
+        self.answer.detail = (!remarks.is_empty()).then_some(remarks);
         self.switch = Some(intent);
         self.with_status(HomeStatus::Ready)
     }

@@ -27,6 +27,7 @@ pub mod home;
 pub mod input;
 pub(crate) mod inspection;
 mod intervene;
+pub mod leaving;
 pub mod members;
 pub mod provider_test;
 mod removal_previews;

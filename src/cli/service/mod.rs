@@ -23,6 +23,7 @@ use super::health_checks;
 use super::verdict::age;
 use quorate_client::connect::{self, Admin, Kind, Session};
 use quorate_client::failure::{Exit, Failure};
+use quorate_client::fences;
 use quorate_client::output::{Screen, table};
 use quorate_proto::v1::{self, AppliedService, ListServicesResponse};
 use quorate_service_file::schema::SCHEMA;
@@ -60,11 +61,14 @@ pub enum Command {
         /// The service
         name: String,
     },
-    /// Removes a service; its DNS records and fence stay as they are
+    /// Removes a service; its DNS records keep their values
     #[command(after_help = "Examples:\n  quoratectl service remove app")]
     Remove {
         /// The service
         name: String,
+        /// Also delete its `_quorate` TXT records
+        #[arg(long)]
+        delete_fences: bool,
         /// Confirm that it loses its failover
         #[arg(long, short)]
         yes: bool,
@@ -119,13 +123,23 @@ pub async fn run(
             // As written, so that it can be applied again. The screen would replace the first half of a Windows line break.
             screen.answer(&service, |service| service.toml.replace("\r\n", "\n"))
         }
-        Command::Remove { name, yes } => {
+        Command::Remove {
+            name,
+            delete_fences,
+            yes,
+        } => {
             let session = connection.session()?;
             let (mut removal, _) = Removal::preview(name, vec![], &session).await?;
+            if delete_fences {
+                removal.plan_fence_deletion();
+            }
             removal.show(screen)?;
             if !yes {
                 screen.event(&removal, |_| String::new())?;
                 ask(screen)?;
+            }
+            if delete_fences {
+                removal.fences = fences::delete(Some(&removal.service), &session, screen).await?;
             }
             removal.carry_out(&mut [], &session).await?;
             screen.answer(&removal, Removal::done)

@@ -5,9 +5,9 @@ use serde::Serialize;
 use super::batches::{FOLLOWING, Queue};
 use super::preview::describe_changes;
 use quorate_client::connect::{Admin, Kind, Session};
-use quorate_client::consequences;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Output, Screen, count_services, printable};
+use quorate_client::{consequences, fences};
 use quorate_proto::v1::{self, ServiceChange};
 use quorate_rules::Record;
 
@@ -18,6 +18,9 @@ pub(super) struct Removal {
     changes: Vec<ServiceChange>,
     #[serde(skip_serializing_if = "Option::is_none")]
     consequences: Option<v1::Consequences>,
+    /// What has become of its fences, if their deletion was asked for.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fences: Vec<v1::Fence>,
     /// For people: the consequences that came after the preview.
     #[serde(skip)]
     news: String,
@@ -71,6 +74,7 @@ impl Removal {
             removed: false,
             changes: preview.changes,
             consequences: preview.consequences,
+            fences: vec![],
             news: String::new(),
             confirmation: preview.confirmation,
             was_sent: false,
@@ -125,6 +129,17 @@ impl Removal {
                 change.hint = None;
             }
         }
+    }
+
+    /// The fences will be deleted, so the plan must not say that they stay.
+    pub fn plan_fence_deletion(&mut self) {
+        self.changes.retain(|change| change.subject != "fence");
+        self.changes.push(ServiceChange {
+            subject: "fence".to_owned(),
+            detail: "its fences are deleted, where the provider can do that".to_owned(),
+            confirm: true,
+            ..ServiceChange::default()
+        });
     }
 
     /// Shows a person what it would do.
@@ -214,6 +229,7 @@ impl Removal {
     }
 
     pub fn done(&self) -> String {
-        format!("{}: removed\n{}", self.service, self.news)
+        let fences = fences::describe_result(&self.fences);
+        format!("{}: removed\n{}{fences}", self.service, self.news)
     }
 }

@@ -175,13 +175,14 @@ fn headline(services: &[Homecoming]) -> String {
     format!("{home} of {} at home", count_services(services.len()))
 }
 
-/// Names every service that is away. Those that fare alike share a line.
+/// Names every service that is away, in whole or in part. Those that fare alike share a line.
 fn describe(services: &[Homecoming]) -> String {
     let mut groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for service in services {
         let home = &service.home;
         let fate = match service.status() {
-            HomeStatus::Home => continue,
+            HomeStatus::Home if service.detail.is_none() => continue,
+            HomeStatus::Home => format!("in {home}"),
             HomeStatus::Ready if service.pauses_writes => {
                 format!("can go to {home}, with steps that PAUSE WRITES")
             }

@@ -104,7 +104,10 @@ impl Waiter<'_, '_> {
             }
         }
         match self.started.status {
-            SwitchStatus::Observed => self.read_lost_writes().await,
+            SwitchStatus::Observed => {
+                self.warn_of_skipped_records().await;
+                self.read_lost_writes().await;
+            }
             SwitchStatus::Decided => self.screen.warn(format!(
                 "{} has no records: the nodes answer the new region, and this command does not see whether DNS follows",
                 self.started.service
@@ -165,6 +168,17 @@ impl Waiter<'_, '_> {
                 .saturating_add(Duration::from_millis(progress.next_within_ms()));
         }
         Ok(())
+    }
+
+    /// A switch ends without the records that others have taken. It is done, also if no node answers this.
+    async fn warn_of_skipped_records(&mut self) {
+        let service = &self.started.service;
+        let verdict = verdict(self.session, service).await;
+        if let Some(drift) = verdict.ok().and_then(|verdict| verdict.drift) {
+            self.screen.warn(format!(
+                "{service}: not every record follows, because somebody else has changed it: {drift}"
+            ));
+        }
     }
 
     /// The switch is done, also if no node answers this.

@@ -118,6 +118,14 @@ pub struct Batch {
 }
 
 impl Batch {
+    pub(super) fn deleting<'e>(entries: impl IntoIterator<Item = &'e Entry>) -> Self {
+        let ids = entries.into_iter().map(|entry| json!({ "id": entry.id }));
+        Self {
+            deletes: ids.collect(),
+            ..Self::default()
+        }
+    }
+
     /// The batch from the old entries to `wanted` and `fence`.
     ///
     /// If there is an old fence, its deletion by id is the condition, and values are changed in place. Otherwise the

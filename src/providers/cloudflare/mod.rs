@@ -43,7 +43,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use time::OffsetDateTime;
 
-use super::conditional_write::require_dns;
+use super::conditional_write::{require_dns, require_fence};
 use super::http::{BaseUrl, CallKind};
 use super::shared_calls::{Gathering, ZoneCalls};
 use super::{
@@ -56,7 +56,7 @@ use entry::{Batch, Entry};
 pub(crate) use kind::KIND;
 pub use permissions::policy;
 use quorate_base::secret::Secret;
-use quorate_rules::{DomainName, Record, RecordType, RrSet, excerpt};
+use quorate_rules::{DomainName, FencingToken, Record, RecordType, RrSet, excerpt};
 use zones::Zones;
 
 /// For how long Cloudflare may still carry out a request after its connection was lost. Cloudflare promises no limit;
@@ -284,6 +284,17 @@ impl Provider for Cloudflare {
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
         let before = self.check_write(change).await?;
         self.send_write(change, before).await
+    }
+
+    fn deletes_fence(&self, _: &Record) -> bool {
+        true
+    }
+
+    async fn delete_fence(&self, record: &Record, expected: &FencingToken) -> Result<()> {
+        let found = self.find(record).await?;
+        require_fence(record, expected, &found.reading.fence)?;
+        let batch = Batch::deleting(&found.fence_entries);
+        self.send_batch(record, &found.zone, &batch).await.map(drop)
     }
 
     fn scratch(self: Arc<Self>) -> Option<Arc<dyn Scratch>> {

@@ -1,7 +1,6 @@
 //! Late writes and removals, for a test of the account.
 
 use async_trait::async_trait;
-use serde_json::json;
 
 use super::Cloudflare;
 use super::entry::Batch;
@@ -22,11 +21,7 @@ impl Scratch for Cloudflare {
         }
         let found = self.find(record).await?;
         require_unchanged(record, expected, &found.reading)?;
-        let entries = found.entries.iter().chain(&found.fence_entries);
-        let batch = Batch {
-            deletes: entries.map(|entry| json!({ "id": entry.id })).collect(),
-            ..Batch::default()
-        };
+        let batch = Batch::deleting(found.entries.iter().chain(&found.fence_entries));
         self.send_batch(record, &found.zone, &batch).await.map(drop)
     }
 }

@@ -17,7 +17,7 @@ use async_trait::async_trait;
 
 use super::budget::{Budget, CheckPrice, Price, Prices};
 use super::cloud::{self, Listing, SetKey};
-use super::conditional_write::require_dns;
+use super::conditional_write::{require_dns, require_fence};
 use super::http::BaseUrl;
 use super::scratch::require_unchanged;
 use super::shared_calls::{Gathering, ZoneCalls, in_batches};
@@ -28,7 +28,7 @@ use super::{
 use api::Api;
 pub use credentials::{Credentials, FileError};
 pub(crate) use kind::KIND;
-use quorate_rules::{DomainName, Record};
+use quorate_rules::{DomainName, FencingToken, Record};
 use sets::{Change, Found};
 
 /// For how long Google may still carry out a request after its connection was lost: an assumption.
@@ -114,6 +114,23 @@ impl Provider for Google {
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
         self.hold_write(change).await?.await
+    }
+
+    fn deletes_fence(&self, _: &Record) -> bool {
+        true
+    }
+
+    async fn delete_fence(&self, record: &Record, expected: &FencingToken) -> Result<()> {
+        let found = self.find(record).await?;
+        require_fence(record, expected, &found.reading.fence)?;
+        let only_fence = Found {
+            values: None,
+            ..found
+        };
+        self.api
+            .change(&[Change::removal(record, only_fence)])
+            .await
+            .map(drop)
     }
 
     fn scratch(self: Arc<Self>) -> Option<Arc<dyn Scratch>> {

@@ -37,6 +37,7 @@ use super::{
     Receipt, Result, Scratch, ZoneListing,
 };
 use crate::budget::{Budget, CheckPrice, Price, Prices};
+use crate::conditional_write::require_fence;
 use client::{CallError, Client, Credentials};
 pub use client::{Endpoint, EndpointError};
 pub(crate) use kind::KIND;
@@ -248,6 +249,27 @@ impl Provider for Ovh {
 
     fn budget(&self) -> Option<&Budget> {
         Some(&self.client.meter.budget)
+    }
+
+    fn deletes_fence(&self, record: &Record) -> bool {
+        record.rtype.is_in_dns()
+    }
+
+    async fn delete_fence(&self, record: &Record, expected: &FencingToken) -> Result<()> {
+        self.wait_until_shown(record).await?;
+        let staged = self.staged(record).await?;
+        // An earlier attempt may have deleted it, and failed to publish that.
+        if staged.reading.fence != FenceReading::Absent {
+            require_fence(
+                record,
+                expected,
+                &self.published(record, staged.reading).fence,
+            )?;
+            let (_, fence_at) = staged::paths(record)?;
+            self.stage(&fence_at, &staged.fence_entries, &[], record.ttl)
+                .await?;
+        }
+        self.refresh(&record.zone).await
     }
 
     fn scratch(self: Arc<Self>) -> Option<Arc<dyn Scratch>> {

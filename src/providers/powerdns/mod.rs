@@ -24,7 +24,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::budget::{Budget, CheckPrice};
-use super::conditional_write::{require_dns, zone_file_text};
+use super::conditional_write::{require_dns, require_fence, zone_file_text};
 use super::http::{self, Answer, BaseUrl, CallKind, Meter};
 use super::json::{self, Malformed};
 use super::{
@@ -35,7 +35,7 @@ pub(crate) use kind::KIND;
 pub use permissions::policy;
 use quorate_base::dns::text::{quote, unquote};
 use quorate_base::secret::Secret;
-use quorate_rules::{DomainName, Record, RecordValue, RrSet, excerpt};
+use quorate_rules::{DomainName, FencingToken, Record, RecordValue, RrSet, excerpt};
 
 /// How often the record is read again because the fence changed meanwhile.
 const READ_ROUNDS: usize = 3;
@@ -334,6 +334,11 @@ fn replace(name: &DomainName, rtype: &str, ttl: u32, values: Vec<String>) -> Val
     json!({ "name": format!("{name}."), "type": rtype, "ttl": ttl, "changetype": "REPLACE", "records": records })
 }
 
+/// The part of a PATCH that deletes one RRset.
+fn deletion(name: &DomainName, rtype: &str) -> Value {
+    json!({ "name": format!("{name}."), "type": rtype, "changetype": "DELETE" })
+}
+
 #[async_trait]
 impl Provider for PowerDns {
     fn kind(&self) -> &'static str {
@@ -381,6 +386,16 @@ impl Provider for PowerDns {
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
         self.check_write(change).await?;
         self.send_write(change).await
+    }
+
+    fn deletes_fence(&self, _: &Record) -> bool {
+        true
+    }
+
+    async fn delete_fence(&self, record: &Record, expected: &FencingToken) -> Result<()> {
+        require_fence(record, expected, &self.read(record).await?.fence)?;
+        let body = json!({ "rrsets": [deletion(&record.fence_name(), "TXT")] });
+        self.patch(&record.zone, &body).await.map(drop)
     }
 
     fn scratch(self: Arc<Self>) -> Option<Arc<dyn Scratch>> {

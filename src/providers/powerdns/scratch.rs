@@ -3,10 +3,10 @@
 use async_trait::async_trait;
 use serde_json::json;
 
-use super::PowerDns;
+use super::{PowerDns, deletion};
 use crate::scratch::require_unchanged;
 use crate::{ConditionalWrite, HeldWrite, Provider, Reading, Result, Scratch};
-use quorate_rules::{DomainName, Record};
+use quorate_rules::Record;
 
 #[async_trait]
 impl Scratch for PowerDns {
@@ -20,10 +20,9 @@ impl Scratch for PowerDns {
             return Ok(());
         }
         require_unchanged(record, expected, &self.read(record).await?)?;
-        let delete = |name: &DomainName, rtype: &str| json!({ "name": format!("{name}."), "type": rtype, "changetype": "DELETE" });
         let body = json!({ "rrsets": [
-            delete(&record.name, &record.rtype.to_string()),
-            delete(&record.fence_name(), "TXT"),
+            deletion(&record.name, &record.rtype.to_string()),
+            deletion(&record.fence_name(), "TXT"),
         ] });
         self.patch(&record.zone, &body).await.map(drop)
     }

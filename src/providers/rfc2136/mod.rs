@@ -46,7 +46,7 @@ use quorate_base::dns::tsig::{Algorithm, Key, KeyError, Reply};
 use quorate_base::dns::wildcard;
 use quorate_base::dns::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
 use quorate_base::secret::Secret;
-use quorate_rules::{DomainName, Record, RecordType, RrSet, clock_difference};
+use quorate_rules::{DomainName, FencingToken, Record, RecordType, RrSet, clock_difference};
 
 /// How many connections wait for their first answer at once. BIND's queue has room for ten new ones. The kernel drops any more
 /// and tries again after a second, which is long when many services leave a region.
@@ -498,6 +498,21 @@ impl Provider for Rfc2136 {
         policy(self.key.name(), records)
     }
 
+    fn deletes_fence(&self, _: &Record) -> bool {
+        true
+    }
+
+    /// A name that has become a CNAME still has its fence.
+    async fn read_fence(&self, record: &Record) -> Result<FenceReading> {
+        let (_permit, mut connection) = self.connect().await?;
+        self.look_up_fence(&mut connection, record).await
+    }
+
+    async fn delete_fence(&self, record: &Record, expected: &FencingToken) -> Result<()> {
+        let message = fence_deletion(record, expected).map_err(not_in_dns)?;
+        self.send_update(message, record).await.map(drop)
+    }
+
     fn scratch(self: Arc<Self>) -> Option<Arc<dyn Scratch>> {
         Some(self)
     }
@@ -573,6 +588,15 @@ fn conditional_update(record: &Record, condition: Option<&Reading>) -> Result<Me
         FenceReading::Absent => vacant(&fence_name, WireType::TXT, false),
         FenceReading::Unreadable(_) => return Err("the fence is unreadable".to_owned()),
     });
+    Ok(message)
+}
+
+/// An UPDATE that deletes the fence if it is `expected`, whatever the record has.
+fn fence_deletion(record: &Record, expected: &FencingToken) -> Result<Message, String> {
+    let name = wire::wire_name(&record.fence_name())?;
+    let mut message = conditional_update(record, None)?;
+    message.add_answers(equal_to(&name, vec![short_text(expected.to_string())]));
+    message.add_authorities([delete(&name, WireType::TXT)]);
     Ok(message)
 }
 

@@ -56,6 +56,7 @@ use super::{
     Receipt, Result, Scratch, ZoneListing,
 };
 use crate::budget::{Budget, CheckPrice, Price, Prices};
+use crate::conditional_write::require_fence;
 use batch::{Changes, SentBatch, SetName, Sets};
 use errors::ROUTE53;
 pub(crate) use kind::KIND;
@@ -63,7 +64,7 @@ pub use partition::Partition;
 pub use permissions::policy;
 use protections::Protection;
 use quorate_aws::{Access, Clock, Settings};
-use quorate_rules::{DomainName, Record, RecordValue, RegionName, RrSet};
+use quorate_rules::{DomainName, FencingToken, Record, RecordValue, RegionName, RrSet};
 
 /// Hosted zones per page, and the most pages that are read: an account has at most 500 zones unless it asked for more.
 const ZONES: i32 = 100;
@@ -372,6 +373,26 @@ impl Route53 {
     }
 }
 
+impl Route53 {
+    /// Route 53 refuses the whole change if one of these sets is not exactly as given.
+    async fn delete_sets(
+        &self,
+        record: &Record,
+        sets: &[ResourceRecordSet],
+        comment: &str,
+    ) -> Result<()> {
+        let sets = sets
+            .iter()
+            .map(|set| entry::change(ChangeAction::Delete, set));
+        let changes = Changes {
+            sets: sets.collect::<Result<_>>()?,
+            zone: self.zone_id(&record.zone).await?,
+            comment: comment.to_owned(),
+        };
+        self.send_with_others(changes).await.map(drop)
+    }
+}
+
 #[async_trait]
 impl Provider for Route53 {
     fn kind(&self) -> &'static str {
@@ -380,6 +401,21 @@ impl Provider for Route53 {
 
     fn budget(&self) -> Option<&Budget> {
         Some(&self.budget)
+    }
+
+    fn deletes_fence(&self, _: &Record) -> bool {
+        true
+    }
+
+    async fn delete_fence(&self, record: &Record, expected: &FencingToken) -> Result<()> {
+        let found = self.find(record).await?;
+        require_fence(record, expected, &found.reading.fence)?;
+        self.delete_sets(
+            record,
+            found.fence.as_slice(),
+            "quorate: a fence is not needed any more",
+        )
+        .await
     }
 
     fn scratch(self: Arc<Self>) -> Option<Arc<dyn Scratch>> {

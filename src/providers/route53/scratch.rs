@@ -1,10 +1,8 @@
 //! Late writes and removals, for a test of the account.
 
 use async_trait::async_trait;
-use aws_sdk_route53::types::ChangeAction;
 
-use super::batch::Changes;
-use super::{Route53, entry};
+use super::Route53;
 use crate::scratch::require_unchanged;
 use crate::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
 use quorate_rules::Record;
@@ -24,14 +22,8 @@ impl Scratch for Route53 {
         }
         let found = self.find(record).await?;
         require_unchanged(record, expected, &found.reading)?;
-        let sets = found.sets.iter().chain(&found.fence);
-        let changes = Changes {
-            zone: self.zone_id(&record.zone).await?,
-            comment: "quorate: the end of a test".to_owned(),
-            sets: sets
-                .map(|set| entry::change(ChangeAction::Delete, set))
-                .collect::<Result<_>>()?,
-        };
-        self.send_with_others(changes).await.map(drop)
+        let sets: Vec<_> = found.sets.into_iter().chain(found.fence).collect();
+        self.delete_sets(record, &sets, "quorate: the end of a test")
+            .await
     }
 }

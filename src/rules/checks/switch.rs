@@ -109,7 +109,7 @@ impl Checks<'_> {
             Rule::Drift if self.version.refuses_skipped_steps() && service.would_skip_steps() => {
                 RuleResult::new(rule, false, Sentence::SkipsSteps)
             }
-            Rule::Drift => drift(service),
+            Rule::Drift => self.drift(),
             Rule::Failback => failback(service),
             Rule::Window => self.window(cause),
             Rule::GateReplica => self.gates.replica_gate(to),
@@ -350,18 +350,5 @@ fn failback(service: &ServiceState) -> RuleResult {
     match service.config().policy.failback {
         Failback::Automatic => RuleResult::new(Rule::Failback, true, Sentence::AutomaticFailback),
         Failback::Manual => RuleResult::new(Rule::Failback, false, Sentence::ManualFailback),
-    }
-}
-
-fn drift(service: &ServiceState) -> RuleResult {
-    match service.delivery.changes().find(|change| change.is_foreign) {
-        Some(change) => RuleResult::new(Rule::Drift, false, change.what.as_str().into()),
-        None if service.fence_ahead().is_some() => {
-            RuleResult::new(Rule::Drift, false, Sentence::FenceAhead)
-        }
-        None if service.config().has_records() => {
-            RuleResult::new(Rule::Drift, true, Sentence::NoForeignValues)
-        }
-        None => RuleResult::new(Rule::Drift, true, Sentence::NoRecords),
     }
 }

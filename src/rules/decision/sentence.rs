@@ -98,6 +98,8 @@ pub enum Sentence {
     NotPreferred(RegionName),
     #[error("no record is known to have values of others")]
     NoForeignValues,
+    #[error("the records with values of others stay as they are, and the other records move")]
+    SkipsForeignRecords,
     #[error(
         "the records are not adopted yet, so a switch would run none of its steps. Override this only for the region that already takes the writes"
     )]

@@ -4,6 +4,7 @@
 //! Unsent ◀──▶ Pending ──▶ Held ◀──▶ Answered
 //!                ▲──────────┴───────────┘ a new decision
 //! ```
+//! A record whose values belong to somebody else is *skipped*: it counts as answered, so that it holds no other record.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -43,6 +44,8 @@ pub enum RecordReport {
     HighTtl(Option<HighTtl>),
     /// How long its provider usually needs to publish; `None` if that is no time worth knowing. From version 2 on.
     PublicationTime(Option<Duration>),
+    /// The record keeps the foreign values of its last change, and the decision goes on without it. From version 3 on.
+    Skipped,
 }
 
 /// What a person or another program made of a record.
@@ -60,6 +63,9 @@ pub struct OutsideChange {
     /// Whether users get only values that the file does not know. From version 2 on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_elsewhere: bool,
+    /// Whether not even a person's switch can overwrite it, as when the name has become a CNAME. From version 3 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_out_of_reach: bool,
 }
 
 impl OutsideChange {
@@ -107,6 +113,9 @@ pub struct RecordDelivery {
     error: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     change: Option<OutsideChange>,
+    /// Whether the decision in effect goes on without it. From version 3 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_skipped: bool,
     /// The dead region to which it was reset when Quorate last corrected that, and when.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored: Option<(RegionName, LogTime)>,
@@ -144,6 +153,7 @@ impl RecordDelivery {
             behind_since: None,
             error: None,
             change: None,
+            is_skipped: false,
             restored: None,
             earlier_restorations: None,
             unanswered: UnansweredWrites::default(),
@@ -162,6 +172,7 @@ impl RecordDelivery {
         }
         self.record = record.clone();
         self.progress = Progress::Pending;
+        self.is_skipped = false;
         self.answers.clear();
         self.behind_since.get_or_insert(now);
     }
@@ -206,7 +217,7 @@ impl RecordDelivery {
 
     /// Has the nameservers asked once more.
     pub(crate) fn doubt_answers(&mut self, now: LogTime) {
-        if self.progress == Progress::Answered {
+        if self.progress == Progress::Answered && !self.is_skipped {
             self.progress = Progress::Held;
             self.answers.clear();
             self.behind_since = Some(now);
@@ -244,14 +255,26 @@ impl RecordDelivery {
             RecordReport::FenceAhead(epoch) => self.fence_ahead = Some(*epoch),
             RecordReport::HighTtl(ttl) => self.high_ttl.clone_from(ttl),
             RecordReport::PublicationTime(time) => self.publication_time = *time,
+            RecordReport::Skipped => self.skip(),
         }
+    }
+
+    /// Only its change says where it sends users from now on: no write of Quorate is left in it.
+    fn skip(&mut self) {
+        self.is_skipped = true;
+        self.error = None;
+        self.held = None;
+        self.under_way.clear();
+        self.answers.clear();
+        self.finish();
     }
 
     pub(crate) fn hold(&mut self, epoch: Epoch, placement: &Placement) {
         self.error = None;
         let replaced = self.change.take();
         self.fence_ahead = None;
-        if self.is_held() {
+        let was_skipped = std::mem::take(&mut self.is_skipped);
+        if self.is_held() && !was_skipped {
             return;
         }
         self.progress = Progress::Held;
@@ -309,7 +332,17 @@ impl RecordDelivery {
         self.progress
     }
 
-    /// Whether the provider was seen to hold the decision in effect.
+    /// Whether the decision in effect goes on without it, because its values are somebody else's.
+    pub fn is_skipped(&self) -> bool {
+        self.is_skipped
+    }
+
+    /// What others made of it, if only a person may overwrite that.
+    pub fn foreign_change(&self) -> Option<&OutsideChange> {
+        self.change.as_ref().filter(|change| change.is_foreign)
+    }
+
+    /// Whether the provider was seen to hold the decision in effect, or the record is skipped.
     pub fn is_held(&self) -> bool {
         self.progress >= Progress::Held
     }

@@ -1,5 +1,7 @@
 //! All records of a service, and where its traffic is according to them.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::decision::placement::Placement;
@@ -9,6 +11,9 @@ use crate::decision::target::TargetName;
 use crate::delivery::record::{OutsideChange, Progress, RecordDelivery};
 use crate::model::names::{LogTime, RegionName};
 use crate::model::record::Record;
+
+/// For how long the leader leaves a deleted fence alone. A cluster that still runs after that was not destroyed after all.
+pub const FENCE_ABSENCE: Duration = Duration::from_hours(1);
 
 /// What is known of a service's records.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +30,9 @@ pub struct Delivery {
     /// What they answer instead of one region, while they are adopted or observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     change: Option<OutsideChange>,
+    /// Until when the fences may be deleted, and stay so. The next decision ends that: its writes need them. From version 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unfenced_until: Option<LogTime>,
 }
 
 /// A change of the primary. It may take several decisions: a new TTL or a repeated command does not begin another one.
@@ -66,6 +74,16 @@ impl Delivery {
             self.records.push(delivery);
         }
         self.error = None;
+        self.unfenced_until = None;
+    }
+
+    pub(crate) fn release_fences(&mut self, now: LogTime) {
+        self.unfenced_until = Some(now.after(FENCE_ABSENCE));
+    }
+
+    /// Whether a person has allowed the deletion of the fences.
+    pub fn may_lack_fences(&self, now: LogTime) -> bool {
+        self.unfenced_until.is_some_and(|until| now < until)
     }
 
     /// The leader vouches that it has sent nothing for the decision in effect.
@@ -102,6 +120,13 @@ impl Delivery {
             .find(|known| known.record().is_same(record))
     }
 
+    /// Whether the decision in effect needs no more writes of this record, or of another that shares its fence.
+    pub fn is_name_written(&self, record: &Record) -> bool {
+        let records = self.records.iter();
+        let mut of_name = records.filter(|known| known.record().shares_fence(record));
+        self.record(record).is_some() && of_name.all(RecordDelivery::is_held)
+    }
+
     /// Why records cannot be read or written.
     pub fn errors(&self) -> Vec<String> {
         let of_records = self.records.iter().filter_map(RecordDelivery::error);
@@ -113,6 +138,31 @@ impl Delivery {
     pub fn changes(&self) -> impl Iterator<Item = &OutsideChange> {
         let of_records = self.records.iter().filter_map(RecordDelivery::change);
         self.change.iter().chain(of_records)
+    }
+
+    /// The records that only a person may overwrite.
+    pub fn foreign_records(&self) -> impl Iterator<Item = &RecordDelivery> {
+        let records = self.records.iter();
+        records.filter(|record| record.foreign_change().is_some())
+    }
+
+    /// Whether some record beside this one follows decisions. Without any, a decision would count as delivered and move nobody.
+    pub fn has_own_record_beside(&self, record: &Record) -> bool {
+        self.records.iter().any(|other| {
+            !other.record().is_same(record)
+                && !other.is_skipped()
+                && other.foreign_change().is_none()
+        })
+    }
+
+    /// Whether the decision in effect can go on without this record. For that, the log must say where the record sends users.
+    pub fn may_skip(&self, record: &Record) -> bool {
+        self.record(record).is_some_and(|known| {
+            let is_located = known
+                .foreign_change()
+                .is_some_and(OutsideChange::has_all_targets);
+            is_located && (known.is_skipped() || self.has_own_record_beside(record))
+        })
     }
 
     /// The regions and servers to which others have pointed a record.

@@ -188,6 +188,11 @@ pub enum AuditAction {
     },
     /// The script of such a deploy has ended.
     UnfreezeSeveral { services: BTreeSet<ServiceName> },
+    /// Delete the fences in DNS.
+    DeleteFences {
+        /// The service; `None` for all.
+        service: Option<ServiceName>,
+    },
 }
 
 /// How an action ended.
@@ -430,6 +435,7 @@ impl AuditAction {
                 WatchdogCommand::Resume => "resume-fence",
                 WatchdogCommand::Forget(_) => "forget-watchdog",
             },
+            Self::DeleteFences { .. } => "delete-fences",
             Self::TakeVersion(_) => "take-version",
             Self::Revoke { holder, .. } if holder.is_next_version() => "hold-version",
             Self::Revoke { .. } => "revoke",
@@ -455,7 +461,9 @@ impl AuditAction {
             | Self::Intervene { service, .. }
             | Self::WatchdogCommand { service, .. }
             | Self::Rollout { service, .. } => Some(service),
-            Self::Freeze { service, .. } | Self::Unfreeze { service } => service.as_ref(),
+            Self::Freeze { service, .. }
+            | Self::Unfreeze { service }
+            | Self::DeleteFences { service } => service.as_ref(),
             Self::Membership(_)
             | Self::RestoreCluster { .. }
             | Self::Revoke { .. }
@@ -495,6 +503,7 @@ impl AuditAction {
             Self::ApplyService { .. }
             | Self::Rollout { .. }
             | Self::RemoveService { .. }
+            | Self::DeleteFences { .. }
             | Self::Unfreeze { .. }
             | Self::Membership(_)
             | Self::TestProvider(_)
@@ -564,13 +573,13 @@ impl fmt::Display for AuditAction {
                 services, lasts, ..
             } => write!(f, "{} for {}", join(services, ", "), human_duration(*lasts)),
             Self::UnfreezeSeveral { services } => f.write_str(&join(services, ", ")),
-            Self::Freeze { service, .. } | Self::Unfreeze { service } => {
-                f.write_str(if service.is_some() {
-                    ""
-                } else {
-                    "the whole cluster"
-                })
-            }
+            Self::Freeze { service, .. }
+            | Self::Unfreeze { service }
+            | Self::DeleteFences { service } => f.write_str(if service.is_some() {
+                ""
+            } else {
+                "the whole cluster"
+            }),
             Self::Intervene {
                 epoch,
                 intervention: Intervention::Skip(step),

@@ -314,6 +314,8 @@ pub enum Action {
     },
     /// Ends the drain of one job that has this name.
     UndrainOwn { target: DrainTarget, by: String },
+    /// Allows the leader to delete the fences of one service or of all, before that service or the cluster ends.
+    ReleaseFences { service: Option<ServiceName> },
 }
 
 impl Action {
@@ -481,6 +483,9 @@ impl Action {
                 change: change.clone(),
             },
             Self::MembershipChangeStarted(change) => AuditAction::Membership(change.clone()),
+            Self::ReleaseFences { service } => AuditAction::DeleteFences {
+                service: service.clone(),
+            },
             Self::RaiseVersion(version) => AuditAction::TakeVersion(version.number),
             Self::ProviderTestStarted(record) => AuditAction::TestProvider(record.clone()),
             Self::Revoke { holder, reason, .. } => AuditAction::Revoke {

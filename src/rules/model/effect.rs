@@ -59,7 +59,7 @@ impl fmt::Display for Effect {
         parts.extend(
             self.dropped
                 .iter()
-                .map(|(record, rrset)| format!("{record} is dropped at {rrset}")),
+                .map(|(record, _)| format!("{record} is dropped")),
         );
         parts.extend(
             self.failback

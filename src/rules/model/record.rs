@@ -446,6 +446,11 @@ impl Record {
             }
     }
 
+    /// Whether both have one name at one provider, and so one fence.
+    pub fn shares_fence(&self, other: &Self) -> bool {
+        (&self.provider, &self.name) == (&other.provider, &other.name)
+    }
+
     /// The place of its fence in words: a TXT record, or a text that the provider keeps beside a pool.
     pub fn fence_place(&self) -> String {
         if self.rtype.is_in_dns() {

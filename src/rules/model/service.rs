@@ -147,9 +147,7 @@ impl Service {
             .iter()
             .enumerate()
             .filter_map(|(index, record)| {
-                let has_same_fence = |other: &&Record| {
-                    (&other.provider, &other.name) == (&record.provider, &record.name)
-                };
+                let has_same_fence = |other: &&Record| other.shares_fence(record);
                 Some(RecordConflict {
                     index,
                     record,

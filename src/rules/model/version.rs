@@ -181,6 +181,16 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether a switch goes on without a record that has somebody else's values, if the service has other records.
+    pub fn skips_foreign_records(self) -> bool {
+        self >= Self::V3
+    }
+
+    /// Whether the log can allow the deletion of fences.
+    pub fn deletes_fences(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether a report can carry a warning that the application has sent.
     pub fn reports_application_warnings(self) -> bool {
         self >= Self::V3

@@ -4,6 +4,7 @@ use crate::decision::cause::Cause;
 use crate::decision::rules::Rule;
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Intent;
+use crate::delivery::record::RecordDelivery;
 use crate::model::names::RegionName;
 use crate::plan::due::Planner;
 use crate::reports::verdict::Verdict;
@@ -57,8 +58,13 @@ impl<'a> Planner<'a> {
                 answered: first.clone(),
             }));
         }
-        let is_whole = answered.len() == service.config().records.len()
-            && answered.iter().all(|region| *region == first);
+        let mut movable = service.config().records.len();
+        if self.checks.skips_foreign_records() {
+            let records = service.delivery.foreign_records();
+            let changes = records.filter_map(RecordDelivery::change);
+            movable -= changes.filter(|change| change.is_elsewhere).count();
+        }
+        let is_whole = answered.len() == movable && answered.iter().all(|region| *region == first);
         Some(match service.verdict(first) {
             Verdict::Up if is_whole => Ok(service.next_intent(first, Cause::Outside)),
             Verdict::Up => Err(LeftToPerson::Partial),

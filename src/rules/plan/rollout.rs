@@ -302,7 +302,7 @@ impl<'a> Rollouts<'a> {
                 stalled: self.sequencer().stalled(),
             });
         }
-        if let Some(drift) = service.drift() {
+        if let Some(drift) = self.checks.holding_drift() {
             return Err(RolloutWait::Drift(drift));
         }
 

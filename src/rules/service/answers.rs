@@ -35,6 +35,14 @@ impl ServiceState {
             || self.is_set_of_ours(record, current)
     }
 
+    /// Whether the record sends all its users to hosts that the service does not know.
+    pub fn is_elsewhere(&self, record: &Record, current: &RrSet) -> bool {
+        // The former values of a dead region are no targets, and harm users all the same.
+        !self.is_ours(record, current)
+            && self.targets_in([current]).is_empty()
+            && self.dead_region_in(current).is_none()
+    }
+
     /// Whether a decision with several regions, or without some addresses, can have written these values.
     pub fn is_set_of_ours(&self, record: &Record, current: &RrSet) -> bool {
         if self.config().is_active_active() {

@@ -69,19 +69,26 @@ impl ServiceState {
         self.delivery.set_change(None);
 
         for (record, report) in reports {
+            // The other records may have changed since the leader looked.
+            if *report == RecordReport::Skipped && !self.delivery.may_skip(record) {
+                continue;
+            }
             let mut records = self.delivery.records_mut().iter_mut();
             let Some(delivery) = records.find(|known| known.record().is_same(record)) else {
                 continue;
             };
             // The evidence keeps the receipt of the write, not that of a later reading.
-            if let (RecordReport::Held { receipt }, Some(open)) =
-                (report, self.decisions.open_mut())
-                && !delivery.is_held()
-            {
+            let is_first = !delivery.is_held() || delivery.is_skipped();
+            let receipt = match report {
+                RecordReport::Held { receipt } if is_first => Some(receipt.clone()),
+                RecordReport::Skipped => delivery.change().map(|change| change.what.clone()),
+                _ => None,
+            };
+            if let (Some(receipt), Some(open)) = (receipt, self.decisions.open_mut()) {
                 open.evidence
                     .to_mut()
                     .receipts
-                    .insert(record.to_string(), receipt.clone());
+                    .insert(record.to_string(), receipt);
             }
             delivery.take(report, epoch, &placement, stamp.at);
         }
@@ -112,7 +119,8 @@ impl ServiceState {
         }
 
         let is_answered = |record: &RecordDelivery| {
-            record.progress() == Progress::Answered && record.change().is_none()
+            record.is_skipped()
+                || record.progress() == Progress::Answered && record.change().is_none()
         };
         if self.delivery.records().iter().all(is_answered) {
             self.stamp_observed(stamp);

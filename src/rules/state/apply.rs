@@ -175,6 +175,7 @@ impl State {
                     is_foreign: *is_foreign,
                     targets: targets.clone(),
                     is_elsewhere: false,
+                    is_out_of_reach: false,
                 });
                 state.delivery.set_change(change);
             }),
@@ -342,6 +343,16 @@ impl State {
                 revision,
                 among,
             } => self.take_default_fall(stamp, service, *revision, *among),
+            Action::ReleaseFences {
+                service: Some(service),
+            } => self.update(service, |state| state.delivery.release_fences(stamp.at)),
+            Action::ReleaseFences { service: None } => {
+                let has_records = |service: &ServiceState| service.config().has_records();
+                self.update_each(has_records, |service| {
+                    service.delivery.release_fences(stamp.at)
+                });
+                Ok(Response::Done)
+            }
             // Only the telling acts on these.
             Action::NoticeBegins { .. }
             | Action::NoticeEnds { .. }

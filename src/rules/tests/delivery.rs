@@ -262,3 +262,23 @@ fn a_simulated_switch_stops_no_job() {
     fail_over(&mut cluster, EU);
     assert_eq!(holder(&cluster), Some("eu"));
 }
+
+#[test]
+fn fences_may_be_missing_until_the_next_decision_and_for_an_hour_at_most() {
+    let may_lack = |cluster: &Cluster| {
+        let delivery = cluster.service("app").delivery();
+        delivery.may_lack_fences(cluster.state.log_time())
+    };
+    let mut cluster = serving();
+    assert!(!may_lack(&cluster));
+    cluster.apply(Action::ReleaseFences { service: None });
+
+    let mut switched = cluster.clone();
+    fail_over(&mut switched, EU);
+    assert!(!may_lack(&switched));
+
+    cluster.pass_time(MINUTE * 59);
+    assert!(may_lack(&cluster));
+    cluster.pass_time(MINUTE);
+    assert!(!may_lack(&cluster));
+}

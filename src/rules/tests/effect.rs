@@ -48,7 +48,7 @@ fn only_what_users_notice_is_an_effect() {
     );
     assert_eq!(
         edited(&|app| app.records[0].name = "shop.example.com".parse().unwrap()),
-        "shop.example.com A at main: new -> 192.0.2.0 (TTL 60 s); app.example.com A at main is dropped at 192.0.2.0 (TTL 60 s)",
+        "shop.example.com A at main: new -> 192.0.2.0 (TTL 60 s); app.example.com A at main is dropped",
         "a copied file that kept its name"
     );
     assert_eq!(

@@ -98,7 +98,11 @@ impl ClusterState {
             if service.delivery().lacks(&target) && !self.is_answered(service, &target) {
                 return DrainProgress::Clear;
             }
-            return self.progress_of_records(service, earlier.any(|it| it == region));
+            return self.progress_of_records(
+                service,
+                |found| *found == target,
+                earlier.any(|it| it == region),
+            );
         }
         if service.is_only_observed() {
             return DrainProgress::Held(DrainHold::OnlyObserved);
@@ -166,6 +170,7 @@ impl ClusterState {
             let mut earlier = service.delivery().earlier_regions();
             return self.progress_of_records(
                 service,
+                |found| found.server == Some(address),
                 !is_answered && earlier.any(|it| owners().any(|owner| owner.name == *it)),
             );
         };
@@ -219,7 +224,12 @@ impl ClusterState {
         }
     }
 
-    fn progress_of_records(&self, service: &ServiceState, may_be_answered: bool) -> DrainProgress {
+    fn progress_of_records(
+        &self,
+        service: &ServiceState,
+        is_drained: impl Fn(&TargetName) -> bool,
+        may_be_answered: bool,
+    ) -> DrainProgress {
         let is_contradicted = service
             .delivery()
             .records()
@@ -229,7 +239,12 @@ impl ClusterState {
         if may_be_answered || is_contradicted {
             return DrainProgress::Moving(self.sequencer(service).stalled());
         }
-        match service.drift() {
+        let drift = if service.delivery().found_targets().any(is_drained) {
+            service.drift()
+        } else {
+            self.checks(service).holding_drift()
+        };
+        match drift {
             None => DrainProgress::Clear,
             Some(_) if has_missed_switch(service) => DrainProgress::Held(DrainHold::OnlyObserved),
             Some(what) => DrainProgress::Held(DrainHold::Drift(what)),

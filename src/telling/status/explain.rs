@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_rules::{
-    Cause, Departure, Destination, DnsOpinion, Excursion, Intent, LogTime, Placement, Refusal,
-    RegionName, Rule, Sentence, ServiceName, ServiceState, Switch, Verdict, earliest,
-    human_duration, join,
+    Cause, Departure, Destination, DnsOpinion, Excursion, Intent, LogTime, Placement,
+    RecordDelivery, Refusal, RegionName, Rule, Sentence, ServiceName, ServiceState, Switch,
+    Verdict, earliest, human_duration, join,
 };
 
 use crate::findings::advice::Advice;
@@ -19,6 +19,7 @@ use crate::status::forecast::{
 };
 use crate::status::service::drift_origin;
 use crate::wording::Describe;
+use crate::wording::records::describe_records;
 
 /// The answer to "why does it not switch?".
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -132,7 +133,8 @@ impl ClusterState {
         }
         if let Some(drift) = self.drift(service) {
             // This comes first: the active region's health says nothing while DNS answers something else.
-            let advice = self.overwrite_advice(service).unwrap_or_default();
+            let advice =
+                self.overwrite_advice(service).unwrap_or_default() + &self.removal_advice(service);
             let origin = drift_origin(service);
             explanation
                 .conclusion
@@ -148,6 +150,7 @@ impl ClusterState {
                 .conclusion
                 .push_str(&format!(" {warning}: {}.", why.describe()));
         }
+        explanation.conclusion += &describe_failing_records(service);
         // During an outage or a switch, the sentences above say what matters.
         let is_at_rest = service.dead_active_region().is_none() && service.open().is_none();
         if is_at_rest || service.fence_ahead().is_some() {
@@ -329,13 +332,45 @@ impl ClusterState {
         if !service.has_foreign_values() {
             return None;
         }
-        let to = service
-            .primary()
-            .into_iter()
-            .chain(service.others())
-            .find(|to| service.verdict(to) == Verdict::Up)?;
-        let command = self.switch_command(service, to)?;
-        Some(format!(" To overwrite it: {}.", command.with_risk()))
+        let command = self.overwrite_command(service);
+        command.map(|command| format!(" To overwrite it: {}.", command.with_risk()))
+    }
+
+    fn overwrite_command(&self, service: &ServiceState) -> Option<Advice> {
+        let mut changes = service.delivery().changes();
+        if !changes.any(|change| change.is_foreign && !change.is_out_of_reach) {
+            return None;
+        }
+        let mut regions = service.primary().into_iter().chain(service.others());
+        let to = regions.find(|to| service.verdict(to) == Verdict::Up)?;
+        let mut command = self.switch_command(service, to)?;
+
+        // The rule lets the other records move, and only an override writes this one.
+        if let Advice::Switch { overrides, .. } = &mut command
+            && !overrides.contains(&Rule::Drift)
+        {
+            overrides.push(Rule::Drift);
+        }
+        Some(command)
+    }
+
+    /// How a person gives up the records that others have taken. The other records need nothing.
+    fn removal_advice(&self, service: &ServiceState) -> String {
+        let Some(records) = describe_records(service.delivery().foreign_records()) else {
+            return String::new();
+        };
+        let name = &service.config().name;
+        if self.checks(service).skips_foreign_records() {
+            format!(
+                " The other records still move. If the change is meant to last, take {records} out of the file of {name}, and apply that."
+            )
+        } else if service.config().records.len() > 1 {
+            format!(
+                " If the change is meant to last, take {records} out of the file of {name}, and apply that."
+            )
+        } else {
+            format!(" If the change is meant to last, remove the service {name}.")
+        }
     }
 
     /// Where an automatic switch will move the traffic if nothing changes, and after what time.
@@ -677,5 +712,19 @@ impl ClusterState {
             is_outage,
             overrides,
         })
+    }
+}
+
+/// A zone that has left its provider only shows as an error that never ends.
+fn describe_failing_records(service: &ServiceState) -> String {
+    let records = service.delivery().records();
+    let is_failing =
+        |record: &&RecordDelivery| record.error().is_some() && record.change().is_none();
+    let has_working_record = records.iter().any(|record| record.error().is_none());
+    match describe_records(records.iter().filter(is_failing)) {
+        Some(failing) if has_working_record => format!(
+            " The other records still move. If {failing} has left that provider, take it out of the service file."
+        ),
+        _ => String::new(),
     }
 }

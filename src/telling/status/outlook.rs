@@ -140,6 +140,8 @@ impl ClusterState {
             None if service.is_only_observed() => {
                 Some("Quorate only observes this service".to_owned())
             }
+            // While some record follows decisions, the rule `drift` says whether the others hold it.
+            None if has_unchanged_record(service) => None,
             None => service
                 .drift()
                 .map(|what| format!("a record was changed outside Quorate: {what}")),
@@ -155,6 +157,11 @@ impl ClusterState {
             None => Homecoming::Ready(self.placer(service).placement_on(home, &intent.cause)),
         }
     }
+}
+
+fn has_unchanged_record(service: &ServiceState) -> bool {
+    let mut records = service.delivery().records().iter();
+    records.any(|record| record.change().is_none())
 }
 
 /// The last switch by which traffic has left home, or by which a person has sent it on since then.

@@ -2,7 +2,7 @@
 //!
 //! The rules word only what is in the state, in an answer to a command or in evidence, and what programs without this crate print.
 
-mod records;
+pub(crate) mod records;
 mod rollout;
 pub(crate) mod steps;
 mod watchdogs;

@@ -1,11 +1,19 @@
 //! Why the records differ from the decision.
 
-use quorate_rules::{LeftToPerson, Obstacle, Stalled, abbreviate, human_duration};
+use quorate_rules::{
+    LeftToPerson, Obstacle, RecordDelivery, Stalled, abbreviate, human_duration, join,
+};
 
 use crate::wording::Describe;
 
 /// The longest text for all obstacles together.
 const STALLED_LIMIT: usize = 1_000;
+
+/// The names of these records. `None` without any.
+pub fn describe_records<'r>(records: impl Iterator<Item = &'r RecordDelivery>) -> Option<String> {
+    let names = join(records.map(RecordDelivery::record), ", ");
+    (!names.is_empty()).then(|| abbreviate(&names, STALLED_LIMIT))
+}
 
 impl Describe for Stalled {
     fn describe(&self) -> String {

@@ -133,6 +133,7 @@ pub fn change_outside(cluster: &mut Cluster) {
             is_foreign,
             targets: vec![],
             is_elsewhere: false,
+            is_out_of_reach: false,
         })
     };
     let records = service.config().records.iter().filter(|_| dice.percent(85));

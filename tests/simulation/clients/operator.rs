@@ -152,6 +152,17 @@ impl Attempt<'_> {
                     })
                     .await,
             ),
+            Command::RemoveFences(app) => {
+                let request = pb::DeleteFencesRequest {
+                    service: app.to_string(),
+                };
+                let mut messages = admin.delete_fences(request).await?.into_inner();
+                let mut fences = vec![];
+                while let Some(message) = messages.message().await? {
+                    fences.extend(message.fence);
+                }
+                Ok(Answer::Json(serde_json::to_string(&fences).unwrap()))
+            }
             Command::Freeze(scope) => self.freeze(scope, None, false).await,
             Command::FreezeFor(scope, time) => self.freeze(scope, Some(time.0), false).await,
             Command::Hold(app, time) => self.freeze(app.into(), Some(time.0), true).await,

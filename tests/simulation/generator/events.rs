@@ -68,6 +68,7 @@ pub const TEMPLATES: &[(u64, &str)] = &[
     (3, "apply-unconfirmed APP CHANGE"),
     (6, "apply-unconfirmed APP renamed=yes"),
     (3, "remove APP; apply APP -"),
+    (3, "remove-fences APP"),
     (2, "freeze SCOPE"),
     (2, "freeze-for SCOPE SHORT"),
     (2, "unfreeze SCOPE"),
@@ -127,6 +128,14 @@ pub const RELATED: &[(&str, &str)] = &[
     (
         "min_up",
         "gone APP eu1 for 6; wait 0; gone APP eu2 for 6; wait 0; gone APP eu3 for 6; wait 0; gone APP eu1 for 6",
+    ),
+    (
+        "providers",
+        "foreign-value APP PROVIDER; primary-down APP for SHORT; wait 0; home APP",
+    ),
+    (
+        "providers",
+        "foreign-value|add-value APP PROVIDER; wait 0; drain REGION; set-record APP PROVIDER SERVERS",
     ),
     ("mode", "down APP eu2"),
     ("fall", "freeze APP; grey APP eu for 60"),

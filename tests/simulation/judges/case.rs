@@ -534,8 +534,13 @@ impl<'a> Case<'a> {
     /// How long it may need for a move that ends no outage.
     pub fn time_to_improve(&self, route: Route<'_>) -> Result<u64, Excuse> {
         let time = self.time_to_decide()? + self.time_to_write(route, false)?;
+        // A record that leads wholly elsewhere holds no other.
+        let holds_others = |other: &Route<'_>| {
+            other.is_edited()
+                && (!other.traffic.servers.is_empty() || self.seen.has_last_releases_rules)
+        };
         unless(
-            self.routes().iter().any(Route::is_edited),
+            route.is_edited() || self.routes().iter().any(holds_others),
             "somebody else wrote a record",
         )?;
         unless(

@@ -7,7 +7,7 @@ use quorate::proto::v1::{Phase, SwitchStatus};
 use super::case::{Case, Route};
 use super::court::{Court, Excuse, unless};
 use crate::simulation::clock::time_of;
-use crate::simulation::world::records::Version;
+use crate::simulation::world::records::{StoredRecord, Version};
 
 pub fn look(case: &Case<'_>, court: &mut Court) {
     if case.file.is_observed() {
@@ -181,6 +181,13 @@ fn time_to_deliver(case: &Case<'_>, route: Route<'_>) -> Result<u64, Excuse> {
     Ok(time + case.time_for_late_write(route) + if is_limited { 10_000 } else { 0 })
 }
 
+/// Whether the record had values of somebody else at that time or later.
+fn was_foreign(record: &StoredRecord, since: u64) -> bool {
+    let later = record.versions.iter().filter(|version| version.at > since);
+    let mut versions = record.held_at(since).into_iter().chain(later);
+    versions.any(|version| version.fence.is_none())
+}
+
 /// The switches and statuses that are judged.
 #[derive(Default)]
 pub struct Success(BTreeSet<(u64, i32)>);
@@ -209,7 +216,20 @@ impl Success {
         let decided = case.service.traffic_of(switch);
         let is_known = case.has_same_file(decided_at);
 
+        let mut versions = case.records().flat_map(|(_, record)| &record.versions);
+        let has_moved_some = versions.any(|version| {
+            version
+                .fence
+                .as_ref()
+                .is_some_and(|fence| fence.epoch.0 == switch.epoch)
+        });
         for (provider, record) in case.records() {
+            // A switch goes on without a record of somebody else, but never without all. The drift must then be shown.
+            let is_skipped = was_foreign(record, decided_at)
+                && has_moved_some
+                && !case.seen.has_last_releases_rules
+                && (case.service.verdict.drift.is_some()
+                    || record.held().is_some_and(|held| held.at >= decided_at));
             // Whether a version with the decision was there at any time after it, if each version is there from this time on.
             let was_there = |from: &dyn Fn(&Version) -> Option<u64>| {
                 let first = record
@@ -217,9 +237,10 @@ impl Success {
                     .iter()
                     .rposition(|version| from(version).is_some_and(|at| at <= decided_at))
                     .unwrap_or(0);
-                record.versions[first..]
-                    .iter()
-                    .any(|version| from(version).is_some() && version.traffic == decided)
+                is_skipped
+                    || record.versions[first..]
+                        .iter()
+                        .any(|version| from(version).is_some() && version.traffic == decided)
             };
             court.judge(
                 "17/written",

@@ -41,6 +41,7 @@ pub enum ServiceFact {
     /// Without a name, the provider is the service's first one.
     Dns(Option<Provider>),
     History(Option<Provider>),
+    Fences,
     Causes,
     Decisions,
     Status(String),
@@ -109,6 +110,7 @@ impl Fact {
             ["history", app] | ["history", app, _] => {
                 (app, ServiceFact::History(provider(words.get(2))?))
             }
+            ["fences", app] => (app, ServiceFact::Fences),
             ["causes", app] => (app, ServiceFact::Causes),
             ["decisions", app] => (app, ServiceFact::Decisions),
             ["status", app, path] => (app, ServiceFact::Status(path.to_owned())),
@@ -128,8 +130,8 @@ impl Fact {
 
     fn form(&self) -> Form {
         use ServiceFact::{
-            Causes, Decisions, Dns, Done, Evidence, History, Holders, Loss, Promotions, Sent,
-            Status, Switch, Verdict, Writers,
+            Causes, Decisions, Dns, Done, Evidence, Fences, History, Holders, Loss, Promotions,
+            Sent, Status, Switch, Verdict, Writers,
         };
         match self {
             Self::Answer
@@ -144,7 +146,7 @@ impl Fact {
             Self::Service(_, fact) => match fact {
                 Dns(_) | History(_) => Form::Traffic,
                 Status(_) | Switch(_) | Evidence(_) => Form::Text,
-                Loss | Promotions => Form::Numbers,
+                Loss | Promotions | Fences => Form::Numbers,
                 Causes => Form::Words(Cause::WORDS.into()),
                 Decisions | Writers => Form::Words(Region::NAMES.into()),
                 Holders => Form::Words([Region::NAMES, &["nobody"]].concat()),

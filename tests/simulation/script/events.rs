@@ -190,6 +190,8 @@ events! {
         "apply" => Apply(service: App, change: Settings),
         "apply-unconfirmed" => ApplyUnconfirmed(service: App, change: Settings),
         "remove" => Remove(service: App),
+        /// What `service remove --delete-fences` does first.
+        "remove-fences" => RemoveFences(service: App),
         "freeze" => Freeze(service: Scope),
         "freeze-for" => FreezeFor(service: Scope, time: Seconds),
         "unfreeze" => Unfreeze(service: Scope),
@@ -409,6 +411,7 @@ impl Command {
             Self::Apply(own, _)
             | Self::ApplyUnconfirmed(own, _)
             | Self::Remove(own)
+            | Self::RemoveFences(own)
             | Self::Switch(own, _)
             | Self::Override(own, ..)
             | Self::Abort(own)

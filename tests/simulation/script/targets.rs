@@ -139,6 +139,7 @@ impl Script {
             Command::Apply(app, _)
             | Command::ApplyUnconfirmed(app, _)
             | Command::Remove(app)
+            | Command::RemoveFences(app)
             | Command::Hold(app, _)
             | Command::Release(app)
             | Command::Abort(app)

@@ -9,7 +9,7 @@ use quorate::providers::budget::{Budget, Limit};
 use quorate::providers::{
     self, ConditionalWrite, Finding, Grade, ProviderError, Reading, Receipt, Result, subject,
 };
-use quorate::rules::{ClusterId, Record};
+use quorate::rules::{ClusterId, FencingToken, Record};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -359,6 +359,27 @@ impl providers::Provider for Client {
         }
         self.call(record, None).await?;
         Ok(self.refuses_all().then(missing_right))
+    }
+
+    fn deletes_fence(&self, record: &Record) -> bool {
+        record.rtype.is_in_dns()
+    }
+
+    async fn delete_fence(&self, record: &Record, expected: &FencingToken) -> Result<()> {
+        if !self.may_write(record) {
+            return Err(forbidden("403"));
+        }
+        self.call(record, None).await?;
+        let world = &mut *self.world.lock();
+        let stored = key_of(record).and_then(|key| world.records.0.get_mut(&key));
+        let Some(stored) = stored.filter(|stored| stored.fence.as_ref() == Some(expected)) else {
+            return Err(ProviderError::Stale(
+                "the condition does not hold".to_owned(),
+            ));
+        };
+        stored.fence = None;
+        stored.fence_edited_at = Some(world.now);
+        Ok(())
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::leader::{NameserverReply, Nameservers};
+use quorate::leader::{NameData, NameserverReply, Nameservers};
 use quorate::providers::{FenceReading, Reading};
 use quorate::rules::{
     DnsRound, FencingToken, NameserverLine, Record, RecordType, RecordValue, RrSet, WatchedDns,
@@ -356,7 +356,13 @@ impl Nameservers for SharedWorld {
                 },
                 agrees: !is_silent && answer.is_some_and(|version| version.rrset == *wanted),
             };
-            NameserverReply { line, higher_ttl }
+            let heard = answer.filter(|_| !is_silent);
+            let data = heard.map(|version| NameData::Values(version.rrset.clone()));
+            NameserverReply {
+                line,
+                higher_ttl,
+                data,
+            }
         };
         let lines: Vec<_> = ["primary", "secondary"]
             .into_iter()

@@ -6,6 +6,7 @@
 //! | `file`, `plan` | a parsed file, and what the state says about it |
 //! | `findings` | what a person must know first. `traffic`, `records`, `probes`, `leases` and `without_records` each have a part |
 //! | `protection` | whether the file would leave its service not protected |
+//! | `left_behind` | what stays in DNS when a record or a service is removed |
 //! | `confirmation`, `revision` | whether the caller has seen that |
 
 mod apply;
@@ -14,6 +15,7 @@ mod confirmation;
 mod file;
 mod findings;
 mod leases;
+mod left_behind;
 mod plan;
 mod preview;
 mod probes;

@@ -166,6 +166,7 @@ impl Plan {
         };
 
         let mut changes = self.effect_changes();
+        self.correct_by_dns(cluster.clone(), &mut changes).await;
         changes.extend(findings);
         if changes.iter().any(|change| change.subject == Subject::Join) {
             for stays in changes

@@ -1,22 +1,19 @@
 //! Previews the removal of a service, and removes it.
 
-use std::collections::BTreeSet;
-
 use futures::future::join_all;
 use tokio::task::unconstrained;
 
-use super::change::{ServiceChange, Subject, change};
+use super::change::ServiceChange;
 use super::file::FOLLOWING_LIMIT;
-use super::{leases, revision, without_records};
+use super::left_behind::{Readings, of_removal};
+use super::{leases, revision};
 use crate::cluster::Consistency;
 use crate::operations::caller::{Caller, Permission};
 use crate::operations::consequences::{self, Consequences};
 use crate::operations::context::{Change, Operations};
 use crate::operations::error::OperationError;
-use crate::operations::inspection::{ask_all, inspections};
 use crate::operations::removal_previews::SeenRemoval;
-use quorate_inspect::{InspectionRequest, NodeAnswer};
-use quorate_rules::{Action, Actor, Refusal, Service, ServiceName, ServiceState};
+use quorate_rules::{Action, Actor, Refusal, ServiceName, ServiceState};
 use quorate_telling::ClusterState;
 
 #[derive(Debug, Clone)]
@@ -94,7 +91,7 @@ impl Operations {
         let look = move |state: &ClusterState| {
             let preview = |name: &ServiceName| {
                 let service = state.services().get(name)?;
-                let mut changes = left_unread(service.config());
+                let mut changes = of_removal(service.config(), None);
                 changes.extend(leases::of_removal(service, state.log_time()));
                 Some(RemovalPreview {
                     service: name.clone(),
@@ -175,15 +172,9 @@ impl Operations {
         };
         let removal = removal_of(&name);
         let consequences = consequences::foresee(self.cluster.as_ref(), &removal).await?;
-        let inspection = InspectionRequest {
-            service: Some(name.clone()),
-            new_records: service.records.clone(),
-            observe_only: true,
-            ..InspectionRequest::default()
-        };
-        let answers = ask_all(self.cluster.clone(), inspection).await;
+        let readings = Readings::ask(self.cluster.clone(), &name, service.records.clone()).await;
 
-        let mut changes = left_in_dns(&service, &answers);
+        let mut changes = of_removal(&service, Some(&readings));
         changes.extend(of_leases);
         Ok(RemovalPreview {
             service: name,
@@ -198,86 +189,4 @@ fn removal_of(name: &ServiceName) -> Action {
     Action::RemoveService {
         service: name.clone(),
     }
-}
-
-/// Each record and its fence, without asking a provider.
-fn left_unread(service: &Service) -> Vec<ServiceChange> {
-    let mut changes = Vec::from_iter(
-        service
-            .records
-            .is_empty()
-            .then(|| without_records::end(&service.name)),
-    );
-    for record in &service.records {
-        let (detail, hint) = if service.observe_only {
-            (
-                format!("{record} stays as it is, and Quorate does not observe it any more"),
-                "",
-            )
-        } else {
-            (
-                format!("{record} and its fence stay as they are, and nobody moves them any more"),
-                "delete them at the DNS provider if nobody needs them",
-            )
-        };
-        changes.push(ServiceChange {
-            is_unread: true,
-            ..change(Subject::Dropped, Some(record), detail, hint, true)
-        });
-    }
-    changes
-}
-
-/// Each record as it answers now, and each fence.
-fn left_in_dns(service: &Service, answers: &[NodeAnswer]) -> Vec<ServiceChange> {
-    let Service {
-        name,
-        records,
-        observe_only,
-        ..
-    } = service;
-    let follows = if *observe_only {
-        "Quorate does not observe it any more"
-    } else {
-        "nobody moves it any more"
-    };
-    let mut fences = BTreeSet::new();
-    let mut changes = Vec::from_iter(records.is_empty().then(|| without_records::end(name)));
-    for (i, record) in records.iter().enumerate() {
-        let found =
-            inspections(answers).find_map(|(_, found)| found.new_records.get(i)?.as_ref().ok());
-        let old = found
-            .and_then(|found| found.answer.as_ref())
-            .map(ToString::to_string);
-        let detail = match (found, &old) {
-            (_, Some(old)) => format!("{record} stays at {old}, and {follows}"),
-            (Some(_), None) => format!("{record} does not exist"),
-            (None, None) => {
-                format!("{record} stays as it is, and {follows}; no node can read it now")
-            }
-        };
-        let hint = if *observe_only {
-            ""
-        } else {
-            "delete it at the DNS provider if nobody needs it"
-        };
-        changes.push(ServiceChange {
-            old,
-            ..change(Subject::Dropped, Some(record), detail, hint, true)
-        });
-        fences.extend(found.and_then(|found| found.fence.clone()));
-    }
-    let hint = format!(
-        "delete it with the record, or when another cluster takes over; if you apply {name} again, leave it"
-    );
-    changes.extend(fences.iter().map(|place| {
-        change(
-            Subject::Fence,
-            None,
-            format!("{place} stays, too"),
-            &hint,
-            true,
-        )
-    }));
-    changes
 }

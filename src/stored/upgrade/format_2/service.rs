@@ -123,6 +123,7 @@ impl Legacy {
             is_foreign: self.has_foreign_values,
             targets: vec![],
             is_elsewhere: false,
+            is_out_of_reach: false,
         });
         cbor!({ "records" => records, "journey" => journey, "error" => self.stalled, "change" => change })
     }

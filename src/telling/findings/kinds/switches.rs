@@ -20,6 +20,7 @@ use crate::notices::apply::switch_of;
 use crate::state::ClusterState;
 use crate::status::switch::describe_switch;
 use crate::wording::Describe;
+use crate::wording::records::describe_records;
 
 pub(super) const KINDS: &[FindingKind] = &[
     FindingKind::SWITCH,
@@ -162,8 +163,9 @@ fn word_delivered(
         (SwitchStatus::Observed, Some(observed)) => {
             let took = human_duration(observed.at.since(switch.authorised.at));
             let text = format!(
-                "DNS answers {}, {took} after the decision{}",
+                "DNS answers {}, {took} after the decision{}{}",
                 switch.placement(),
+                skipped_records(service),
                 failed_steps(switch)
             );
             if matches!(switch.cause, Cause::Practice { .. }) {
@@ -195,6 +197,14 @@ fn word_delivered(
         ),
         _ => format!("the switch of epoch {epoch} is over"),
     }
+}
+
+/// The records that a switch went on without.
+fn skipped_records(service: &ServiceState) -> String {
+    let skipped = describe_records(service.delivery().foreign_records());
+    skipped.map_or_else(String::new, |records| {
+        format!("; somebody else's values stay in {records}")
+    })
 }
 
 /// The steps that a switch went on without.
