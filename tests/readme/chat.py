@@ -1,4 +1,4 @@
-"""Stands in for Slack's webhook on loopback, and appends each message to a file. usage: chat.py FILE"""
+"""Stands in for Slack's webhook and PagerDuty on loopback. Appends messages to FILE, and pages to FILE.pages. usage: chat.py FILE"""
 
 import json
 import sys
@@ -10,12 +10,17 @@ from threading import Thread
 class Webhook(BaseHTTPRequestHandler):
     def do_POST(self):
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        if "text" not in message:
+        if self.path == "/v2/enqueue":
+            status, file = 202, sys.argv[1] + ".pages"
+            text = f"{message['event_action']} {message['payload']['summary']}"
+        elif "text" in message:
+            status, file, text = 200, sys.argv[1], message["text"]
+        else:
             self.send_error(400)
             return
-        with open(sys.argv[1], "a", encoding="utf-8") as chat:
-            chat.write(message["text"] + "\n")
-        self.send_response_only(200)
+        with open(file, "a", encoding="utf-8") as received:
+            received.write(text + "\n")
+        self.send_response_only(status)
         self.end_headers()
         self.wfile.write(b"ok")
 

@@ -36,6 +36,16 @@ fn a_new_user_tries_creates_and_keeps_a_cluster() {
 
 #[test]
 #[ignore = "tier: changed"]
+fn thirteen_names_are_merged_and_deployed_without_a_page() {
+    let Some(mut steps) = Steps::new() else {
+        return;
+    };
+    steps.scenario("many_names.sh");
+    steps.run();
+}
+
+#[test]
+#[ignore = "tier: changed"]
 fn the_cluster_file_covers_the_rare_days() {
     let Some(mut steps) = Steps::new().filter(|_| available("faketime", "faketime")) else {
         return;
