@@ -43,8 +43,9 @@
 //! | Which regions and addresses do the records hold? | `rules/placement/wanted.rs`, `choice.rs`; their verdicts: `rules/health/addresses.rs` |
 //! | When does a server flap, and when is traffic spread? | `rules/service/falls.rs`, `rules/placement/overload.rs` |
 //! | What does a drain do? | `rules/state/maintenance.rs`; its progress: `telling/status/drain.rs` |
+//! | When does a deploy end, and which failures are its planned work? | `rules/state/deploys.rs`, `probe/deploy.rs`; `telling/status/deploy.rs` |
 //! | How long were users affected? | `telling/incident` |
-//! | Which notices become one message? | `telling/notices/grouping.rs`, `notify/audience.rs` |
+//! | Which notices become one message? | `telling/notices/grouping.rs`, `notify/audience.rs`; for a channel of some services: `telling/notices/book.rs` |
 //! | What is wrong, and how badly? | `telling/findings/kinds`: how each begins and ends; their order: `telling/findings/condition.rs` |
 //! | What comes first on the page and in `status`? | `api/summary`; what a node without a quorum says: `api/node_findings.rs` |
 //! | What do users get, and does it work? | `telling/status/users.rs` |
@@ -83,6 +84,11 @@
 //! | What keeps reads from using up a provider's calls? | `providers/budget`; `leader/turns.rs` and `inspect/allowance.rs` use it |
 //! | How are files that people write read? | `base/text_file.rs`: encodings; `base/settings`: keys and values; what a service file means: `service_file/validate` |
 //! | What makes `cluster create` safe to repeat? | `installer/lib.rs`; what runs on the machines: `installer/host.sh` |
+//! | Who has a certificate, and how does a person get one? | `base/tls/pki/ledger.rs`, `client/certificate_holders.rs`; `client/access_file.rs`, `cli/login.rs` |
+//! | How is `cluster.toml` checked without secrets, and what keeps them out of Git? | `installer/offline_check.rs`; `base/git.rs`, `installer/secret_files.rs` |
+//! | How do many names share their servers? | `service_file/shared` turns them into ordinary files; `cli/service/init/many` writes them |
+//! | Why does a record that somebody has pointed elsewhere hold no other? | `rules/checks/drift.rs`, `leader/foreign.rs` |
+//! | Who deletes a fence? | `api/operations/leaving.rs` logs it, `leader/fences.rs` does it |
 //! | Where does a new provider go? | [`providers`] explains it |
 //!
 //! # Words
@@ -143,6 +149,7 @@
 //! 2. Every provider write belongs to a committed intent. A quorum confirmed its sender as leader after that commit. A service with
 //!    `mode = "observe"` has no writes. Where only an edit shows the right to write, the confirmed leader also edits a scratch record
 //!    in each zone that it writes. It publishes nothing for that, and begins no such edit during a switch in the zone.
+//!    A fence is deleted only after a committed `ReleaseFences`, and only if it is this cluster's.
 //! 3. An automatic switch needs a quorum of distinct sites that report `from` as down and `to` as up, all logged in the current term
 //!    and fresh. Where the policy has a tolerance, the quorum may instead see `from` exceed it, and `to` clean. A `from`
 //!    that has too few live servers counts as down. Each region or address that
@@ -176,6 +183,7 @@
 //!     people changed, observe mode and a restore that nobody has confirmed are the exceptions.
 //! 17. Nothing reports success that did not happen. While a nameserver answers something dead or degraded, the status says so,
 //!     and after the time that the policy allows, an alarm is on. A notice ends only when its condition is known to be over.
+//!     A deploy delays the alarm by up to five minutes, unless all regions are down.
 //! 18. No two regions hold the lease for jobs at once. Outside a change of the primary, that region can get it from any majority.
 //! 19. If a service is protected, no fault is younger than a period of the checks, and its active region dies, traffic moves within the
 //!     time of invariant 9. Unless the service is at risk, that also holds if one node dies with the region. No check of its

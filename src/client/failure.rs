@@ -39,15 +39,15 @@ pub enum Exit {
     Forbidden = 7,
     /// Invalid input, or evidence that does not verify.
     Invalid = 8,
-    /// `--exit-code` of `status` and `verdict get`: users get a dead region or server, an overload, or no writes.
+    /// `--exit-code` of `status` and `verdict get`: users get errors, or the database no writes.
     Down = 10,
-    /// `--exit-code` of `status` and `verdict get`: undecided, no active region yet, or DNS might point elsewhere.
+    /// The same commands: undecided, no active region yet, or DNS might point elsewhere.
     Undecided = 11,
     /// `rollout start --wait`: traffic returned to the old region.
     TakenBack = 12,
     /// `… apply --dry-run --exit-code`: something would change.
     Differs = 13,
-    /// A drain is in force, but some traffic has not left; `switch home` or `start`: one of several services has not moved.
+    /// A drain is in force, but traffic has not left; or one of several services has not switched.
     TrafficStays = 14,
     /// `switch … --wait`: an approval, a rule or a failed step holds the switch.
     Held = 15,
