@@ -14,6 +14,7 @@ fn value_of(name: &str) -> Option<&'static str> {
         "provider" => Some("ovh"),
         "key" => Some("app:A"),
         "id" => Some("1"),
+        "role" => Some("viewer"),
         _ => Some("app"),
     }
 }

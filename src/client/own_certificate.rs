@@ -81,10 +81,8 @@ impl OwnCertificate {
         } else {
             let out = self.file.parent().filter(|out| *out != self.ca_directory);
             let out = out.map(|out| format!(" --out {}", quote(&out.to_string_lossy())));
-            format!(
-                "run `quoratectl pki issue {directory} --person {name} --role {role}{}`",
-                out.unwrap_or_default()
-            )
+            let place = format!("{directory}{}", out.unwrap_or_default());
+            format!("run `quoratectl pki issue {place} --person {name} --role {role}`")
         }
     }
 }

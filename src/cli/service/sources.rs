@@ -109,7 +109,9 @@ pub(super) fn invalid(mistakes: &[Problems]) -> Failure {
     let failure = Failure::of_problems(Exit::Invalid, &mistakes[0]);
     match mistakes.len() {
         1 => failure,
-        _ => failure.hint("other files have mistakes too: `quoratectl service check` lists all"),
+        _ => {
+            failure.hint("other files have mistakes too: `quoratectl service check PATH` lists all")
+        }
     }
 }
 
