@@ -15,7 +15,7 @@ pub struct Selection {
     /// The services
     #[arg(value_name = "SERVICE")]
     pub services: Vec<String>,
-    /// All services of this region
+    /// All services whose file has this region
     #[arg(long, value_name = "REGION")]
     pub region: Option<String>,
 }

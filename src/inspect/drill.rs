@@ -2,7 +2,8 @@
 //!
 //! The rules are evaluated as if the active region had just died. That it is up does not fail the drill.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::{
     NodeAnswer, NodeFindings, ProbeResult, RecordFindings, api_region, drill_setup, public_port,
@@ -10,7 +11,7 @@ use super::{
 use quorate_providers::Finding;
 use quorate_rules::{
     Intent, NodeId, Opinion, RegionName, Rule, RuleOutcome, RuleResult, ServiceState, SetupFinding,
-    Site, Tally, human_duration,
+    Site, Tally, human_duration, join,
 };
 use quorate_telling::{ClusterState, Defect, Describe};
 
@@ -38,6 +39,8 @@ pub struct DrillFinding {
     pub record: String,
     /// Whether it would stop a real switch, or keep visitors from being served.
     pub stops: bool,
+    /// Whether others have pointed its record elsewhere, and a switch goes on without that record.
+    pub is_skipped: bool,
 }
 
 impl DrillFinding {
@@ -48,6 +51,7 @@ impl DrillFinding {
             seen_from: None,
             record: String::new(),
             stops,
+            is_skipped: false,
         }
     }
 
@@ -100,12 +104,25 @@ impl Rehearsal<'_> {
         if let (Some(service), Some(agreed)) = (service, &setup) {
             findings.extend(drill_setup::findings(service, agreed));
         }
+        let skipped = self.skipped_records();
+        for finding in &mut findings {
+            finding.is_skipped = skipped.contains(&finding.record);
+        }
         // The fresh findings may know more than the nodes' last checks.
         let is_stopped = findings.iter().any(|finding| finding.stops);
         let fits =
             |it: &DrillFinding| it.stops || is_stopped == (it.finding.outcome == RuleOutcome::Fail);
         findings.extend(self.readiness(setup.as_deref()).filter(fits));
         findings
+    }
+
+    fn skipped_records(&self) -> Vec<String> {
+        let service = self.state.services().get(&self.intent.service);
+        let skipping = service.filter(|own| self.state.checks(own).skips_foreign_records());
+        let foreign = skipping
+            .into_iter()
+            .flat_map(|own| own.delivery().foreign_records());
+        foreign.map(|known| known.record().to_string()).collect()
     }
 
     /// What the cluster's own checks say beside the rules. The fresh checks of the drill replace those of the nodes' rights, actions and set-up.
@@ -121,6 +138,10 @@ impl Rehearsal<'_> {
         readiness
             .defects
             .retain(|defect| defect.passes_the_rules() && !matches!(defect, Defect::Steps(_)));
+        // The skipped records have findings of their own.
+        if !self.skipped_records().is_empty() {
+            readiness.defects.retain(|defect| *defect != Defect::Drift);
+        }
         let finding = if let Some(why) = readiness.not_protected() {
             Finding::fail(READINESS, format!("not protected: {why}"), "")
         } else if let Some(why) = readiness.at_risk() {
@@ -502,7 +523,13 @@ fn rule(result: &RuleResult, intent: &Intent) -> Finding {
 
 /// The result of the drill in one sentence.
 pub fn conclusion(intent: &Intent, findings: &[DrillFinding]) -> String {
-    let failed = || findings.iter().filter(|finding| finding.stops);
+    let failed = || {
+        findings
+            .iter()
+            .filter(|finding| finding.stops && !finding.is_skipped)
+    };
+    let skipped = findings.iter().filter(|finding| finding.is_skipped);
+    let skipped: BTreeSet<_> = skipped.map(|finding| &finding.record).collect();
     let harms = failed()
         .filter(|it| drill_setup::is_about_setup(it))
         .count();
@@ -521,6 +548,10 @@ pub fn conclusion(intent: &Intent, findings: &[DrillFinding]) -> String {
         0 if harms > 0 => {
             format!("{service} could switch to {to}, but its set-up would fail visitors{unknown}")
         }
+        0 if !skipped.is_empty() => format!(
+            "{service} could switch to {to}, but without what others have pointed elsewhere: {}{unknown}",
+            join(skipped, ", ")
+        ),
         0 => format!("nothing would stop a switch of {service} to {to}{unknown}"),
         1 => format!("1 finding would stop a switch of {service} to {to}{unknown}"),
         _ => format!("{stops} findings would stop a switch of {service} to {to}{unknown}"),

@@ -32,8 +32,10 @@ async fn a_deploy_holds_failover_for_its_own_time_only() {
             (cluster.app()?["regions"][0]["verdict"] == "down").then_some(())
         });
         let theirs = other.ctl(&node, &["unfreeze", "app"]).exit;
+        let headline = cluster.ctl(&["status"]).json["sentence"].to_string();
         regions.west.set(Health::Up);
         fs::write(&done, "").unwrap();
+        assert!(headline.contains("a deploy is running"), "{headline}");
         assert_eq!((theirs, running.join().unwrap().exit), (3, 0));
     });
     assert!(!is_frozen());

@@ -69,6 +69,14 @@ async fn names_that_others_have_taken_hold_no_other() {
         "linked.example.test A at main out of the file",
     ];
     assert_says(&cluster.ctl(&["explain", "app"]).json, &advice);
+    until("the drill tells that the others would move", SOON, || {
+        let drill = cluster.ctl(&["switch", "drill", "app"]).json;
+        let conclusion = drill["conclusion"].as_str()?;
+        println!("{conclusion}");
+        conclusion
+            .contains("could switch to east, but without")
+            .then_some(())
+    });
 
     regions.west.set(Health::BlackHole);
     cluster.serves("east", 2);

@@ -164,7 +164,8 @@ fn thirteen_names_take_three_commands_and_fail_over_one_by_one() {
         assert_eq!(text.matches(address).count(), 1, "{address}");
     }
     assert_eq!(text.matches("provider = \"second\"").count(), 3);
-    apply("--dry-run").ok();
+    let plan = apply("--dry-run").ok().to_string();
+    assert!(!plan.contains("no service moves it yet"), "{plan}");
     apply("--yes").ok();
     let listed = run("service list".to_owned()).ok();
     let names = listed["services"].as_array().unwrap().iter();

@@ -58,6 +58,7 @@ fn publish(record: &Record, report: ProviderTestReport, node: NodeId) -> v1::Pro
             finding: found,
             seen_from: None,
             record: String::new(),
+            is_skipped: false,
         })
     });
     let findings: Vec<_> = findings.collect();

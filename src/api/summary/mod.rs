@@ -65,7 +65,11 @@ impl<'r> Summary<'r> {
         });
         let regions = totals(rows);
 
-        let services = describe_services(&groups, rows.len());
+        let mut services = describe_services(&groups, rows.len());
+        let worst = groups.first();
+        if worst.is_some_and(|worst| worst.iter().all(|row| row.is_deploying)) {
+            services += "; a deploy is running";
+        }
         let cause = groups
             .first()
             .and_then(|worst| describe_regions(&regions, worst))

@@ -33,6 +33,8 @@ pub(crate) struct Row {
     /// What the filter searches, in lower case.
     #[serde(skip)]
     pub keywords: String,
+    #[serde(skip)]
+    pub is_deploying: bool,
 }
 
 /// One region of the service.
@@ -115,6 +117,7 @@ impl Row {
             regions: regions.collect(),
             availability: Week::new(state, service),
             keywords: keywords(service, condition),
+            is_deploying: service.deploying_since().is_some(),
         }
     }
 }

@@ -57,7 +57,7 @@ pub(super) async fn run(
             "{} is not the directory of the CA: it has no ca.key",
             dir.display()
         );
-        return Err(usage(why).hint("run this where the certificates are issued; `quoratectl pki revocations` works everywhere"));
+        return Err(usage(why).hint("name that directory, as in `quoratectl pki list ./pki`; `quoratectl pki revocations` works everywhere"));
     }
 
     let records = ask_cluster(&dir, connection).await;

@@ -1,5 +1,6 @@
 //! `quoratectl service apply`: shows what all files would change, then applies them in their order.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter::once;
 use std::path::PathBuf;
@@ -596,6 +597,8 @@ impl Run<'_> {
     ) -> Result<Vec<(&'s Source, Applied)>, Failure> {
         let is_alone = files.len() == 1;
         let mut previews = vec![];
+        let all = files.clone();
+        let records = LazyCell::new(|| sources::records_of(&all));
         let mut queue = Queue::new(files, "files are compared");
         while let Some(first) = queue.next(screen)? {
             let texts = queue.files.iter().map(|source| source.text.as_str());
@@ -604,7 +607,12 @@ impl Run<'_> {
                 .await?;
             let following = std::mem::take(&mut answer.following).into_iter();
             let following = following.map_while(|it| Some((queue.files.pop_front()?, it)));
-            for (source, answer) in once((first, answer)).chain(following) {
+            for (source, mut answer) in once((first, answer)).chain(following) {
+                // A node takes a `www` for forgotten although another file of this run has it.
+                answer.changes.retain(|change| {
+                    let sibling = change.record.as_ref().filter(|_| change.subject == "setup");
+                    sibling.is_none_or(|sibling| !records.contains(sibling))
+                });
                 previews.push((source, self.show(source, answer, &[], is_alone, screen)?));
             }
         }

@@ -344,3 +344,12 @@ impl Previous {
         Ok(())
     }
 }
+
+/// The records of these files, as a node names them.
+pub(super) fn records_of(sources: &[&Source]) -> BTreeSet<String> {
+    let services = sources
+        .iter()
+        .flat_map(|source| service_file::parse_stored(&source.text));
+    let records = services.flat_map(|service| service.records);
+    records.map(|record| record.to_string()).collect()
+}

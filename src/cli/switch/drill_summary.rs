@@ -29,13 +29,13 @@ impl Drills {
         }
         let passed = self.reports.iter().filter(|report| report.stops == 0);
         let mut text = format!(
-            "{} of {} would switch; nothing was written\n",
+            "the drill passes for {} of {}; nothing was written\n",
             passed.count(),
             count_services(self.reports.len() + self.failures.len())
         );
         for ((passes, to), names) in groups {
-            let verb = if passes { "would" } else { "would NOT" };
-            text += &format!("  {verb} switch to {to}: {}\n", some_of(&names));
+            let verb = if passes { "passes" } else { "FAILS" };
+            text += &format!("  to {to}, it {verb}: {}\n", some_of(&names));
         }
         text + &describe_failures(&self.failures) + &self.describe_findings()
     }

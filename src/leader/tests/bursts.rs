@@ -193,7 +193,8 @@ async fn a_burst_leaves_the_values_of_others_alone() {
     })
     .await;
     assert_eq!(after.zone.names[&last_name()].1[&RecordType::A], rrset(99));
-    assert_eq!(after.complete_switches, SERVICES - 1);
+    // That service switches with its other record.
+    assert_eq!(after.complete_switches, SERVICES);
 }
 
 #[tokio::test(start_paused = true)]

@@ -151,16 +151,19 @@ impl ClusterState {
 
         let mut parts = vec![match (down, incident.zip(ended)) {
             (0, Some((incident, ended))) => {
-                // A channel of some services gets the time of their users only.
-                let affected = match group.channel {
-                    Some(_) => impacts().map(|impact| impact.affected(now)).max(),
-                    None => Some(incident.affected(now)),
+                // A channel of some services gets only their times.
+                let (began, affected) = match group.channel {
+                    Some(_) => (
+                        impacts().map(|impact| impact.first_failure).min(),
+                        impacts().map(|impact| impact.affected(now)).max(),
+                    ),
+                    None => (Some(incident.began()), Some(incident.affected(now))),
                 };
                 let users = match affected.unwrap_or_default() {
                     time if time.is_zero() => "no users were affected".to_owned(),
                     time => format!("users were affected for up to {}", human_duration(time)),
                 };
-                let lasted = human_duration(ended.since(incident.began()));
+                let lasted = human_duration(ended.since(began.unwrap_or(ended)));
                 format!("the outage of region {region} is over after {lasted}, and {users}")
             }
             (0, None) => format!("the outage of region {region} is over"),

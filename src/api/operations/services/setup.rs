@@ -1,6 +1,6 @@
 //! The lines of a preview about what visitors would meet after a failover. The leader alone makes these checks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -10,7 +10,7 @@ use super::change::{ServiceChange, Subject, change};
 use super::plan::{ApplyResult, Plan};
 use crate::cluster::Cluster;
 use crate::operations::error::{OperationError, Problem};
-use quorate_rules::{SetupFinding, SetupOutcome};
+use quorate_rules::{DomainName, Record, SetupFinding, SetupOutcome};
 use quorate_setup_checks::{Checker, Request};
 
 /// The nodes take 8 s at most for the rest of a preview.
@@ -92,7 +92,9 @@ impl Plan {
             .records
             .iter()
             .map(|it| checker.forgotten_sibling(service, it));
-        let mut names: BTreeSet<_> = join_all(searches).await.into_iter().flatten().collect();
+        let found = join_all(searches).await.into_iter().zip(&self.records);
+        let mut names: BTreeMap<_, _> =
+            found.filter_map(|(name, own)| Some((name?, own))).collect();
         if !names.is_empty() {
             cluster.with_state(&mut |state, _| {
                 for record in state
@@ -104,10 +106,14 @@ impl Plan {
                 }
             });
         }
-        let describe = |name| {
+        let describe = |(name, own): (DomainName, &Record)| {
             let detail = format!("{name} has the same address, and no service moves it yet");
             let hint = "if it is the same site, add a [[record]] for it";
-            change(Subject::Setup, None, detail, hint, false)
+            let sibling = Record {
+                name,
+                ..own.clone()
+            };
+            change(Subject::Setup, Some(&sibling), detail, hint, false)
         };
         names.into_iter().map(describe).collect()
     }

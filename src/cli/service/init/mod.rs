@@ -41,13 +41,13 @@ pub struct Arguments {
     /// With --into: further names or zones
     #[arg(value_name = "MORE", requires = "into")]
     more_names: Vec<DomainName>,
-    /// Adds all names of these zones that have the same addresses to this directory, each as a service
+    /// Adds all names of these zones with the same addresses to this directory
     #[arg(long, value_name = "DIR", conflicts_with = "file")]
     into: Option<PathBuf>,
     /// With --into: a name for these servers [default: the first label]
     #[arg(long, value_name = "NAME", requires = "into")]
     servers: Option<ServiceName>,
-    /// The standby's addresses, with commas, or its host name. Once for each standby
+    /// A standby's addresses, with commas, or its host name. Once for each
     #[arg(long, value_name = "VALUES")]
     standby: Vec<String>,
     /// The same for the region that serves now [default: what DNS answers]
