@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use crate::cluster::stage::{POLICY, Regions};
+use crate::cluster::stage::{POLICY, Regions, with_defaults};
 use crate::common::cluster::{Cluster, Place, ZONE, rfc2136};
 use crate::common::dns_server::DnsServer;
 use crate::common::programs;
@@ -78,7 +78,7 @@ async fn each_limit_refuses_within_a_cap_and_the_node_goes_on() {
     // 130 such files fit, and 135 do not.
     fs::create_dir(cluster.dir().join("large")).unwrap();
     let write = |number: usize, bytes: usize| {
-        let file = regions.service("mode = 'observe'\n");
+        let file = format!("mode = 'observe'\n{}", with_defaults(&regions.service("")));
         let file = file.replace("name = 'app'", &format!("name = 's{number:03}'"));
         cluster.file(
             &format!("large/s{number:03}.toml"),

@@ -190,6 +190,7 @@ class Health(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
+http.server.ThreadingHTTPServer.request_queue_size = 128
 server = http.server.ThreadingHTTPServer((sys.argv[1], 80), Health)
 with open(sys.argv[2], "w") as file:
     file.write(str(os.getpid()))
