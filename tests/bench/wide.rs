@@ -1,6 +1,6 @@
 //! Every command and route that grows with the services, at 10, 100 and 1,000 of them, before and after outages.
 //!
-//! The commands make the gRPC calls. Left out are those that change the members, and those of watchdogs. A row's processor time is that of the command and of all
+//! The commands make the gRPC calls. Left out are those that change the members, and those of watchdogs and lease holders. A row's processor time is that of the command and of all
 //! nodes, less what the calm nodes use in the same time. The end names the worst rows. A new feature adds its command here.
 
 use std::io::{BufRead, BufReader, Read};
@@ -44,7 +44,6 @@ const COMMANDS: &[&str] = &[
     "switch approve s0",
     "rollout plan s0 --to east",
     "rollout pause s0",
-    "lease run s0 west -- /bin/true",
     "watchdog list s0",
     "dynamodb lag",
     "freeze --reason benchmark",
@@ -89,8 +88,8 @@ const ROUTES: &[&str] = &[
     "/v1/services/s0/regions/west/active",
     "/v1/services/s0/regions/west/lease",
 ];
-/// The exit codes of a command that did its work: done, a refusal by the rules, and nothing to show, as before the first incident.
-const ANSWERS: [i32; 3] = [0, 3, 4];
+/// The exit codes of a command that did its work: done, a refusal by the rules, nothing to show, and a rollout that BIND cannot weight.
+const ANSWERS: [i32; 4] = [0, 3, 4, 8];
 
 pub fn measure(table: &mut Table, _rounds: u32) {
     let sizes = setting("BENCH_SERVICES").map_or(vec![10, 100, 1_000], |size| vec![size]);

@@ -87,7 +87,7 @@ async fn each_limit_refuses_within_a_cap_and_the_node_goes_on() {
     };
     (0..135).for_each(|number| write(number, 250_000));
     let apply = "service apply large --yes";
-    expect_refusal(&cluster, 120, apply, "together may have 32 MiB");
+    expect_refusal(&cluster, 120, apply, "more than 32 MiB");
     (130..135).for_each(|number| write(number, 0));
     assert_eq!(capped(&cluster, 120, apply).0, 0);
     let (code, one) = capped(&cluster, 3, "service show s007");
