@@ -16,8 +16,11 @@ use crate::common::netns::Net;
 use crate::nodes;
 use crate::table::Table;
 use quorate::demo::region::Region;
+use quorate::rules::WINDOWS;
 
 const WINDOW: Duration = Duration::from_mins(1);
+/// Five probes, two seconds apart.
+const DEFAULT_WINDOW: Duration = Duration::from_secs(10);
 const DAY: Duration = Duration::from_hours(24);
 /// What is counted, and its unit.
 const ROWS: [(&str, &str); 3] = [
@@ -72,6 +75,8 @@ fn count_day(program: &'static str) -> Vec<[f64; 3]> {
             .ok();
     }
     nodes::wait_until_protected(&cluster, names.len());
+    // A new probe is news until it has filled its windows of "3 of 5", and a day has few such reports.
+    sleep(DEFAULT_WINDOW * (WINDOWS + 1));
     let leader = cluster.leader();
     for node in &cluster.nodes {
         count_packets(node, &net.gateway().to_string());

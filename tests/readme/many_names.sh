@@ -108,7 +108,8 @@ END
 # Each channel gets its notices in order. So once both have an outage, they have had all about the deploy.
 count_messages_up_to_an_outage() {
     kill "$(< "$scratch/${api[0]}.pid")"
-    await 'eu is down' "$scratch/chat" && await 'eu is down' "$scratch/chat.pages" || fail 'an outage rings' laptop
+    await 'eu is down' "$scratch/chat" || fail 'the chat hears of an outage' laptop
+    await 'eu is down' "$scratch/chat.pages" || fail 'an outage rings' laptop
     cat "$scratch"/chat{,.pages}
     (($(sed '/eu is down/,$d' "$scratch/chat" | wc -l) <= 2)) || fail 'at most two messages' laptop
     head -n 1 "$scratch/chat.pages" | grep -q 'eu is down for 3 services' || fail 'no page before the outage' laptop
