@@ -293,7 +293,7 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
             "use a certificate with that role (`quoratectl pki issue DIR --person NAME --role ROLE`)"
         }
         (Code::Unauthenticated, _) => {
-            "ask an admin for a new access file, and run `quoratectl login FILE`"
+            "ask an admin for an access file with a new certificate, and run `quoratectl login FILE`"
         }
         (Code::Unimplemented, _) => "the node runs another version than this quoratectl",
         _ => return None,
