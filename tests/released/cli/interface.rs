@@ -31,7 +31,37 @@ err.error.leader: null
 err.error.message: string
 err.error.reason = \"FROZEN_BY_OTHER\"
 err.error.violations: list
-exit 3";
+exit 3
+$ quoratectl history audit deployed -o json  # with deploys
+out.entries[].outcome = \"unchanged\"";
+
+/// 0.4.0 doubts the name of a certificate that was issued into another directory. The CA now knows it.
+const DOUBTED_NAME: &str =
+    "$ quoratectl pki revoke --person bob --reason test -o json\nerr.warnings[]: string";
+
+/// 0.4.0 prints a preview before it refuses an unknown provider. Now the preview is refused, with the same error.
+const PREVIEW_OF_REFUSED_FILE: &str =
+    "$ quoratectl service apply stranger.toml -o json  # its provider is unknown
+out.applied = false
+out.changes[].confirm: boolean
+out.changes[].detail: string
+out.changes[].hint: string
+out.changes[].new: null
+out.changes[].old: null
+out.changes[].record: string
+out.changes[].subject = \"probe\"
+out.changes[].subject = \"record\"
+out.changes[].unread: boolean
+out.effect: string
+out.failover_time.detail: string
+out.failover_time.detection_ms: integer
+out.failover_time.publication_ms: null
+out.failover_time.ttl_ms: integer
+out.file: string
+out.result = \"created\"
+out.service: string
+out.settings: list
+out.warnings[]: string";
 
 /// What `capture.py` observes when today's programs get the command lines of the last release. `None` if it cannot run here.
 fn observe(mode: &str) -> Option<Facts> {
@@ -93,7 +123,9 @@ fn exit_codes_and_json_of_the_last_release_are_kept() {
     let promised = released("session")
         .without(&Facts::parse(BY_CHANCE))
         .without(&Facts::parse(REMOVED_KEYS))
-        .without(&Facts::parse(REFUSED_DEPLOY));
+        .without(&Facts::parse(REFUSED_DEPLOY))
+        .without(&Facts::parse(DOUBTED_NAME))
+        .without(&Facts::parse(PREVIEW_OF_REFUSED_FILE));
     assert_kept("session", &promised);
 }
 

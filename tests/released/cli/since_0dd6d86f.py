@@ -25,11 +25,15 @@ def deploy(session: Session) -> None:
     session.note(f"freeze deployed --reason deploy --for 5m {PIPELINE} -- /bin/true", "another freeze ends later")
     session.note(f"freeze deployed --reason deploy --for 15m {PIPELINE} -- /bin/true", "another freeze ends sooner")
     session.note(f"unfreeze deployed {PIPELINE}", "the freeze is another's")
-    session.run("unfreeze deployed", exits(0))
 
     session.world.dead_regions |= {"deployed/192.0.2.1", "deployed/192.0.2.2"}
     await_verdict(session, "deployed", lambda verdict: verdict["regions"][0]["verdict"] == "down")
-    session.note("freeze deployed --reason deploy --for 15m -- /bin/true", "the application stays down")
+    # The freeze of the migration holds the failover until the deploy does.
+    line = "freeze deployed --reason deploy --for 15m -- /bin/true"
+    running = session.start(line)
+    await_verdict(session, "deployed", lambda verdict: any(found["kind"] == "deploy" for found in verdict["findings"]))
+    session.run("unfreeze deployed", exits(0))
+    session.keep(session.spell(line), session.finish(running).facts(), "the application stays down")
     await_verdict(session, "deployed", lambda verdict: verdict["active_region"] == "east")
     session.world.dead_regions -= {"deployed/192.0.2.1", "deployed/192.0.2.2"}
     await_verdict(session, "deployed", is_at_rest)
