@@ -4,11 +4,13 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::Args;
+use futures::future::join_all;
 use serde_json::{Value, json};
 
 use crate::deploy::Deploy;
-use crate::selection::Selection;
+use crate::selection::{CONCURRENT_CALLS, Selection};
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
+use quorate_client::consequences;
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, printable, some_of};
 use quorate_client::revocations::KeptRevocations;
@@ -88,42 +90,43 @@ impl Scope {
             return change(self.services.first().cloned().unwrap_or_default()).await;
         }
         let mut all: Option<v1::Consequences> = None;
-        let (mut changed, mut first_failure) = (vec![], None);
-        for service in &self.services {
-            match change(service.clone()).await {
-                Ok(own) => {
-                    changed.push(service.clone());
-                    if let Some(own) = own {
-                        append(all.get_or_insert_default(), own);
+        let mut changed = vec![];
+        let mut failures = vec![];
+        for batch in self.services.chunks(CONCURRENT_CALLS) {
+            let outcomes = join_all(batch.iter().map(|service| change(service.clone()))).await;
+            let mut is_worth_going_on = true;
+            for (service, outcome) in batch.iter().zip(outcomes) {
+                match outcome {
+                    Ok(own) => {
+                        changed.push(service.clone());
+                        if let Some(own) = own {
+                            consequences::append(all.get_or_insert_default(), own);
+                        }
                     }
-                }
-                Err(failure) => {
-                    let is_about_service = failure.exit == Exit::Refused;
-                    first_failure.get_or_insert(failure);
-                    if !is_about_service {
-                        break;
+                    Err(failure) => {
+                        is_worth_going_on &= failure.exit == Exit::Refused;
+                        failures.push(failure);
                     }
                 }
             }
-        }
-        match first_failure {
-            None => Ok(all),
-            Some(failure) if changed.is_empty() => Err(failure),
-            Some(mut failure) => {
-                failure.message += &format!("; it is done only for {}", some_of(&changed));
-                Err(failure)
+            if !is_worth_going_on {
+                break;
             }
         }
-    }
-}
 
-fn append(all: &mut v1::Consequences, mut own: v1::Consequences) {
-    // Each answer names the freeze of the whole cluster.
-    own.remaining
-        .retain(|hold| hold.service.is_some() || !all.remaining.contains(hold));
-    all.ended.append(&mut own.ended);
-    all.remaining.append(&mut own.remaining);
-    all.moves.append(&mut own.moves);
+        // An unknown outcome matters most. Any other code would say that nothing was changed.
+        let is_known = |failure: &Failure| failure.exit != Exit::OutcomeUnknown;
+        let Some(mut failure) = failures.into_iter().min_by_key(is_known) else {
+            return Ok(all);
+        };
+        if !changed.is_empty() {
+            failure.message += &format!("; it is done only for {}", some_of(&changed));
+            if is_known(&failure) {
+                failure.exit = Exit::TrafficStays;
+            }
+        }
+        Err(failure)
+    }
 }
 
 pub async fn freeze(

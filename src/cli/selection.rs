@@ -9,6 +9,9 @@ use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::some_of;
 use quorate_proto::v1::{self, ServiceVerdict};
 
+/// Calls at a time for several services. A node allows a person 32.
+pub const CONCURRENT_CALLS: usize = 16;
+
 #[derive(Debug, Args)]
 #[group(id = "selection", multiple = false)]
 pub struct Selection {

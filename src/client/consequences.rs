@@ -76,6 +76,16 @@ fn owner(hold: &Hold) -> &str {
     hold.service.as_deref().unwrap_or("the cluster")
 }
 
+/// Adds those of a further service.
+pub fn append(all: &mut Consequences, mut own: Consequences) {
+    // Each answer names the holds of the whole cluster.
+    own.remaining
+        .retain(|hold| hold.service.is_some() || !all.remaining.contains(hold));
+    all.ended.append(&mut own.ended);
+    all.remaining.append(&mut own.remaining);
+    all.moves.append(&mut own.moves);
+}
+
 /// Takes out what a plan has shown already. Waits have run on since then.
 pub fn omit(consequences: &mut Consequences, shown: Option<&Consequences>) {
     let Some(shown) = shown else { return };

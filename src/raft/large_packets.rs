@@ -15,8 +15,8 @@ use super::{ANSWER_TIMEOUT, Member, Raft};
 use quorate_proto::raft as pb;
 use quorate_rules::NodeId;
 
-/// More than the 1,500 bytes of an Ethernet packet.
-static PADDING: [u8; 2_000] = [0; 2_000];
+/// It fills an Ethernet packet. The peer's own test covers the way back.
+static PADDING: [u8; 1_500] = [0; 1_500];
 /// How often the node looks which links are due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// A new connection needs so many round trips for its first answer, with room to spare.

@@ -508,6 +508,7 @@ fn openraft_config(options: &Options) -> Result<Config, StartError> {
         election_timeout_min: millis(round_trip * 17 / 4),
         election_timeout_max: millis(lease),
         enable_elect: false,
+        enable_heartbeat: false,
         install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
         max_payload_entries: BATCH,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_every.max(1)),

@@ -45,9 +45,6 @@ const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The pause before a node that does not answer yet is asked again.
 const GREETING_PAUSE: Duration = Duration::from_millis(200);
 
-/// The most padding that an answer repeats, in bytes.
-const PADDING_LIMIT: usize = 4_096;
-
 /// Why a node is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RefusalReason {
@@ -335,14 +332,9 @@ impl PeerStatuses {
         request: pb::GetStatusRequest,
     ) -> pb::GetStatusResponse {
         self.links.note_call(caller);
-        let pb::GetStatusRequest {
-            mut padding,
-            hashes_after,
-        } = request;
-        padding.truncate(PADDING_LIMIT);
         let applied = *self.state_machine.position().borrow();
         let mut hashes = self.state_machine.compared_hashes();
-        hashes.retain(|index, _| *index > hashes_after);
+        hashes.retain(|index, _| *index > request.hashes_after);
         let links = self.links.own_states().into_iter();
         pb::GetStatusResponse {
             stores: Some(self.marks_for(caller)),
@@ -358,7 +350,6 @@ impl PeerStatuses {
             round_trip_ms: millis(self.round_trip),
             sync_ms: millis(self.own_writes.sync_time()),
             format: FORMAT,
-            padding,
             wall_ms: millis(self.wall.own()),
             links: links.map(|(peer, state)| (peer, state.into())).collect(),
         }

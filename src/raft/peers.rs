@@ -15,7 +15,7 @@ use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Status};
+use tonic::{GrpcMethod, Request, Status};
 
 use super::pace::LONGEST_WAIT;
 use super::read_index::Acknowledgements;
@@ -50,12 +50,16 @@ pub struct ReportAnswer {
 /// A client whose calls prove that they come from this node.
 pub(crate) type PeerStub = PeerServiceClient<InterceptedService<Channel, StoreAuth>>;
 
-/// Adds the key of this node's store to its calls.
+/// Adds the key of this node's store to its calls. Anybody with a certificate may ask for the status, and most calls do that.
 #[derive(Clone)]
 pub(crate) struct StoreAuth(StoreKey);
 
 impl Interceptor for StoreAuth {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        let method = request.extensions().get::<GrpcMethod<'_>>();
+        if method.is_some_and(|called| called.method() == "GetStatus") {
+            return Ok(request);
+        }
         let mut key = MetadataValue::from_bytes(&self.0.0);
         key.set_sensitive(true);
         request.metadata_mut().insert_bin(STORE_KEY, key);
@@ -226,7 +230,11 @@ impl Peers {
                 kept.channel.clone()
             }
             _ => {
-                let channel = self.open(id, address, &tls)?;
+                let endpoint = endpoint(id, address, &tls)?
+                    .http2_keep_alive_interval(KEEPALIVE)
+                    .keep_alive_timeout(ANSWER_TIMEOUT)
+                    .keep_alive_while_idle(true);
+                let channel = self.open(&endpoint);
                 let (address, opened) = (address.clone(), Instant::now());
                 connections.insert(
                     id,
@@ -243,10 +251,11 @@ impl Peers {
         Ok(self.stub(channel))
     }
 
-    /// A client on a connection that no other call shares.
+    /// A client on a connection that no other call shares. Nothing keeps it alive between calls.
     pub(super) fn separate_client(&self, id: NodeId, member: &Member) -> Result<PeerStub, Status> {
         let tls = self.0.tls.borrow().clone();
-        Ok(self.stub(self.open(id, self.address_of(id, member), &tls)?))
+        let endpoint = endpoint(id, self.address_of(id, member), &tls)?;
+        Ok(self.stub(self.open(&endpoint)))
     }
 
     fn address_of<'a>(&'a self, id: NodeId, member: &'a Member) -> &'a String {
@@ -259,26 +268,9 @@ impl Peers {
             .max_encoding_message_size(MAX_MESSAGE)
     }
 
-    fn open(&self, id: NodeId, address: &str, tls: &PeerTls) -> Result<Channel, Status> {
+    fn open(&self, endpoint: &Endpoint) -> Channel {
         let _there = self.0.runtime.enter();
-        Self::connect(id, address, tls).map_err(|e| {
-            Status::invalid_argument(format!("node {id} cannot be reached at `{address}`: {e}"))
-        })
-    }
-
-    fn connect(
-        id: NodeId,
-        address: &str,
-        tls: &PeerTls,
-    ) -> Result<Channel, tonic::transport::Error> {
-        let endpoint = Endpoint::from_shared(format!("https://{address}"))?
-            .tls_config(tls.client(&node_name(id)))?
-            .connect_timeout(ANSWER_TIMEOUT)
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(KEEPALIVE)
-            .keep_alive_timeout(ANSWER_TIMEOUT)
-            .keep_alive_while_idle(true);
-        Ok(runtime::channel(&endpoint))
+        runtime::channel(endpoint)
     }
 
     /// Waits for a node's answer to a call. Fails with `DEADLINE_EXCEEDED` after `deadline`.
@@ -344,4 +336,13 @@ impl Peers {
         }
         Status::deadline_exceeded(format!("no answer within {} ms", within.as_millis()))
     }
+}
+
+fn endpoint(id: NodeId, address: &str, tls: &PeerTls) -> Result<Endpoint, Status> {
+    let endpoint = Endpoint::from_shared(format!("https://{address}"))
+        .and_then(|plain| plain.tls_config(tls.client(&node_name(id))))
+        .map_err(|e| {
+            Status::invalid_argument(format!("node {id} cannot be reached at `{address}`: {e}"))
+        })?;
+    Ok(endpoint.connect_timeout(ANSWER_TIMEOUT).tcp_nodelay(true))
 }

@@ -89,7 +89,7 @@ pub use self::log::audit::{
 };
 pub use self::log::command::{Action, Command, Position, Response};
 pub use self::log::deploy::{Deploy, DeployId, DeployStage};
-pub use self::log::holds::{Deadline, Drain, Freeze};
+pub use self::log::holds::{Deadline, Drain, DrainClaim, Freeze};
 pub use self::log::notice::{GroupKind, NoticeChange, Occasion, Topic};
 pub use self::log::refusal::Refusal;
 pub use self::log::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};

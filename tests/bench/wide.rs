@@ -1,7 +1,8 @@
 //! Every command and route that grows with the services, at 10, 100 and 1,000 of them, before and after outages.
 //!
-//! The commands make the gRPC calls. Left out are those that change the members, and those of watchdogs and lease holders. A row's processor time is that of the command and of all
-//! nodes, less what the calm nodes use in the same time. The end names the worst rows. A new feature adds its command here.
+//! The commands make the gRPC calls. Left out are those that need a further machine: new members, ssh and `watchdog run`.
+//! A row's processor time is that of the command and of all nodes, less what the calm nodes use in the same time.
+//! The end names the worst rows. A new feature adds its command here.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
@@ -42,9 +43,19 @@ const COMMANDS: &[&str] = &[
     "switch home --reason benchmark --yes",
     "switch abort s0",
     "switch approve s0",
+    "switch retry s0",
+    "switch skip s0 fence --reason benchmark --yes",
     "rollout plan s0 --to east",
+    "rollout start s0 --to east",
+    "rollout status s0",
     "rollout pause s0",
+    "rollout resume s0",
+    "rollout abort s0",
+    "lease run s0 west --no-wait -- /bin/true",
     "watchdog list s0",
+    "watchdog pause s0 --reason benchmark",
+    "watchdog resume s0",
+    "watchdog forget s0 west db1 --yes",
     "dynamodb lag",
     "freeze --reason benchmark",
     "unfreeze",
@@ -62,12 +73,16 @@ const COMMANDS: &[&str] = &[
     "server undrain 192.0.2.10",
     "provider list",
     "provider check",
+    "provider test main --zone example.test --yes",
     "member list",
+    "member promote 1",
+    "member remove 9",
     "cluster version",
     "notify test",
     "pki revoke --person nobody",
     "pki revocations",
     "pki reinstate --person nobody",
+    "service remove s9",
     "history incidents",
     "history incidents 1",
     "history audit",
@@ -77,6 +92,8 @@ const COMMANDS: &[&str] = &[
     "history replay out.qh",
     "backup out.backup",
     "backup --check out.backup",
+    "member lead 2",
+    "member lead 1",
 ];
 const ROUTES: &[&str] = &[
     "/",

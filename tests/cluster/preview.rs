@@ -95,6 +95,8 @@ async fn a_mistake_in_a_file_moves_no_traffic() {
             "change its `name`",
         ],
     );
+    let planned = apply(&cluster, &copied, &["--dry-run"]).json["changes"].to_string();
+    assert!(planned.contains("_quorate.app.example.test"), "{planned}");
     // The application answers `UP`.
     let wrong_probe = edited("'/status' = 'UP'", "'/status' = 'Up'");
     let sites = [

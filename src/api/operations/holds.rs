@@ -87,7 +87,7 @@ pub(super) fn of_service(state: &ClusterState, service: &ServiceState) -> Vec<Ho
     holds
 }
 
-/// The drains that apply to one service, or all.
+/// The drains that apply to one service, or all. Each job of a pipeline has one of its own.
 pub(super) fn drains(state: &ClusterState, service: Option<&ServiceState>) -> Vec<Hold> {
     let regions = state
         .drains()
@@ -102,18 +102,20 @@ pub(super) fn drains(state: &ClusterState, service: Option<&ServiceState>) -> Ve
 
     let mut holds = vec![];
     for (kind, subject, drain) in regions.chain(servers) {
-        let end = drain.until.map_or_else(
-            || "without an end".to_owned(),
-            |until| format!("until {}", instant(until.wall)),
-        );
-        let detail = format!(
-            "the drain of {subject} by {} ({}, {end})",
-            drain.by, drain.reason
-        );
-        holds.push(Hold {
-            subject: Some(subject),
-            ..hold(kind, service, detail)
-        });
+        for claim in drain.claims() {
+            let end = claim.until.map_or_else(
+                || "without an end".to_owned(),
+                |until| format!("until {}", instant(until.wall)),
+            );
+            let detail = format!(
+                "the drain of {subject} by {} ({}, {end})",
+                claim.by, claim.reason
+            );
+            holds.push(Hold {
+                subject: Some(subject.clone()),
+                ..hold(kind, service, detail)
+            });
+        }
     }
     holds
 }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use quorate_client::connect::{Kind, Session, Verdicts};
 use quorate_client::failure::{Exit, Failure};
 use quorate_client::files;
-use quorate_client::output::{Screen, printable, table};
+use quorate_client::output::{LISTED_SERVICES, Screen, count_services, printable, some_of, table};
 use quorate_history::evidence::{self, Fault, Summary};
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
@@ -211,12 +211,11 @@ fn summary_of(file: &Path) -> Result<Summary, Failure> {
         };
         verified.map_err(|faults| wrong(&file.display().to_string(), &faults))
     });
+    let hint = "this is a recording, for `history replay`: `quoratectl history evidence --out FILE` saves what can be verified";
     match verified {
-Err(failure) if is_recording(file) => Err(failure.hint(
-"this is a recording, for `history replay`: `quoratectl history evidence --out FILE` saves what can be verified",
-)),
-other => other,
-}
+        Err(failure) if is_recording(file) => Err(failure.hint(hint)),
+        other => other,
+    }
 }
 
 /// Looks at the beginning only: a recording can be larger than any evidence.
@@ -271,17 +270,30 @@ pub fn describe(file: &str, summary: &Summary) -> String {
             service.head.clone().unwrap_or_default(),
         ]
     });
-    text += &table(["SERVICE", "SWITCHES", "EPOCHS", "OPEN", "HEAD"], rows);
+    if summary.services.len() <= LISTED_SERVICES {
+        text += &table(["SERVICE", "SWITCHES", "EPOCHS", "OPEN", "HEAD"], rows);
+    } else {
+        let switches: usize = summary.services.values().map(|own| own.epochs.len()).sum();
+        let _ = writeln!(
+            text,
+            "{switches} switches of {}; with `-o json`, `history verify` prints the head of each",
+            count_services(summary.services.len())
+        );
+    }
+    let (mut names, mut not_judged, mut switches) = (vec![], 0, 0);
     for (name, service) in &summary.services {
         if !service.not_judged.is_empty() {
-            let _ = write!(
-                text,
-                "\n{}: {} of {} switches rest on the rules or files of another release. Their hashes are right; they were not judged",
-                printable(name),
-                service.not_judged.len(),
-                service.epochs.len()
-            );
+            names.push(name.clone());
+            not_judged += service.not_judged.len();
+            switches += service.epochs.len();
         }
+    }
+    if !names.is_empty() {
+        let _ = write!(
+            text,
+            "\n{}: {not_judged} of {switches} switches rest on the rules or files of another release. Their hashes are right; they were not judged",
+            printable(&some_of(&names))
+        );
     }
     if !text.ends_with('\n') {
         text.push('\n');

@@ -7,6 +7,7 @@ mod incidents;
 mod markdown;
 mod post_mortem;
 pub mod replay;
+mod replay_report;
 mod waves;
 
 use clap::{Args, Subcommand};

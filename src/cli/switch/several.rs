@@ -10,13 +10,13 @@ use tokio::time::Instant;
 use super::wait::{self, Detail};
 use super::{Start, Started, intervene, show};
 use crate::freeze;
+use crate::selection::CONCURRENT_CALLS;
 use quorate_client::connect::Session;
+use quorate_client::consequences;
 use quorate_client::failure::{Exit, Failure, usage};
 use quorate_client::output::{Screen, count_services, printable, some_of};
 use quorate_proto::v1::{self, ServiceVerdict};
 
-/// Calls at a time. A node allows a person 32.
-const CONCURRENT_CALLS: usize = 16;
 /// The least time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -83,11 +83,8 @@ pub(super) async fn start(
         .buffered(CONCURRENT_CALLS);
     while let Some(outcome) = outcomes.next().await {
         match outcome {
-            Ok((started, consequences)) => {
-                let consequences = consequences.unwrap_or_default();
-                all.ended.extend(consequences.ended);
-                all.remaining.extend(consequences.remaining);
-                all.moves.extend(consequences.moves);
+            Ok((started, own)) => {
+                consequences::append(&mut all, own.unwrap_or_default());
                 answer.switches.push(started);
             }
             Err(failure) => answer.failures.push(failure),

@@ -89,8 +89,8 @@ pub fn export(
         )?;
         let mut end = "]";
         for (i, (_, bundle, _)) in bundles(service, epoch).enumerate() {
-            let bundle = format!("\n{bundle:#}").replace('\n', "\n        ");
-            write!(out, "{}{bundle}", if i == 0 { "" } else { "," })?;
+            let bundle = serde_json::to_string_pretty(&bundle)?.replace('\n', "\n        ");
+            write!(out, "{}\n        {bundle}", if i == 0 { "" } else { "," })?;
             end = "\n      ]";
         }
         write!(
@@ -121,7 +121,7 @@ fn bundles(
             },
         )| {
             bundle["hash"] = json!(hash);
-            bundle["sums"] = json!(sums);
+            bundle["sums"] = sums.into_iter().collect();
             (switch, bundle, hash)
         },
     )

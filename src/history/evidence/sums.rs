@@ -8,11 +8,13 @@ use serde_json::{Map, Value};
 use super::Fault;
 use quorate_rules::{Hash, hash, sums};
 
+const SEAL: [&str; 2] = ["sums", "hash"];
+
 /// The fields of a document without its sums and its hash.
 pub(super) fn content(document: &Map<String, Value>) -> Value {
     let fields = document
         .iter()
-        .filter(|(name, _)| !["sums", "hash"].contains(&name.as_str()));
+        .filter(|(name, _)| !SEAL.contains(&name.as_str()));
     Value::Object(
         fields
             .map(|(name, value)| (name.clone(), value.clone()))
@@ -20,12 +22,18 @@ pub(super) fn content(document: &Map<String, Value>) -> Value {
     )
 }
 
-/// Everything that changed since the document was sealed, by JSON pointer.
-pub(super) fn check(document: &Map<String, Value>) -> Vec<Fault> {
-    compare(document, &sums(&content(document)))
+/// The content of a document, and all that has changed since it was sealed.
+pub(super) fn unseal(mut document: Map<String, Value>) -> (Value, Vec<Fault>) {
+    let seal = SEAL
+        .into_iter()
+        .filter_map(|name| document.remove_entry(name));
+    let seal: Map<_, _> = seal.collect();
+    let content = Value::Object(document);
+    let faults = compare(&seal, &sums(&content));
+    (content, faults)
 }
 
-/// The same, with the sums of the content already computed.
+/// The changes by JSON pointer, if the content has these sums.
 pub(super) fn compare(
     document: &Map<String, Value>,
     computed: &BTreeMap<String, Hash>,

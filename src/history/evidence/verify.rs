@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::outline::{Comparison, Outline, parse_part};
 use super::{FORMAT, Fault, VERSION, judge::judge, sums};
@@ -55,6 +55,20 @@ struct Chain {
     bundles: Vec<Map<String, Value>>,
     head: Option<Hash>,
     open: Option<u64>,
+}
+
+impl Chain {
+    /// Moves the bundles over. `Deserialize` would build each of them again.
+    fn of(mut chain: Value) -> serde_json::Result<Self> {
+        let mut bundles = vec![];
+        let all = chain.get_mut("bundles").and_then(Value::as_array_mut);
+        for bundle in all.into_iter().flatten() {
+            bundles.extend(bundle.as_object_mut().map(std::mem::take));
+        }
+        let mut checked = Self::deserialize(chain)?;
+        checked.bundles = bundles;
+        Ok(checked)
+    }
 }
 
 #[derive(Deserialize)]
@@ -153,26 +167,24 @@ fn check_content(
             let chain = parse_part(name, text)?;
             comparison.key(name);
             comparison.value(&chain);
-            match Chain::deserialize(&chain) {
+            let mut part = json!({ "services": { name: null } });
+            part["services"][name] = chain;
+            computed.extend(quorate_rules::sums(&part));
+            match Chain::of(part["services"][name].take()) {
                 Ok(chain) => {
                     let before = faults.len();
-                    let summary = check_chain(name, &chain, &files, faults);
+                    let mut summary = check_bundles(name, chain.bundles, &files, faults);
                     if faults.len() > before {
                         with_faults.push(format!("/services/{name}/"));
                     }
-                    check_chain_head(name, &chain, summary.head.as_ref(), faults);
+                    summary.open = chain.open;
+                    check_chain_head(name, chain.head.as_ref(), &summary, faults);
                     services.insert(name.clone(), summary);
                 }
                 Err(error) => {
                     faults.push(Fault::new(name, format!("not a chain of bundles: {error}")))
                 }
             }
-            let within =
-                |key: &str, value| Value::Object(Map::from_iter([(key.to_owned(), value)]));
-            computed.extend(quorate_rules::sums(&within(
-                "services",
-                within(name, chain),
-            )));
         }
         comparison.end_object();
     }
@@ -221,27 +233,26 @@ fn check_files(files: &Value, faults: &mut Vec<Fault>) -> Files {
     services
 }
 
-fn check_chain(
+fn check_bundles(
     name: &str,
-    chain: &Chain,
+    bundles: Vec<Map<String, Value>>,
     files: &Files,
     faults: &mut Vec<Fault>,
 ) -> ServiceSummary {
-    let mut summary = ServiceSummary {
-        open: chain.open,
-        ..ServiceSummary::default()
-    };
+    let mut summary = ServiceSummary::default();
     // The switches since the last one that could not be judged.
     let mut earlier: Vec<Switch> = vec![];
     let mut last_rules_version = None;
-    for (i, bundle) in chain.bundles.iter().enumerate() {
+    for (i, bundle) in bundles.into_iter().enumerate() {
         let epoch = bundle
             .get("epoch")
             .map_or_else(|| "without a number".into(), ToString::to_string);
         let locate =
             |fault: Fault| Fault::new(format!("{name}, epoch {epoch}, {}", fault.at), fault.what);
-        faults.extend(sums::check(bundle).into_iter().map(locate));
-        let link = match Link::deserialize(bundle) {
+        let link = Link::deserialize(&bundle);
+        let (bundle, changes) = sums::unseal(bundle);
+        faults.extend(changes.into_iter().map(locate));
+        let link = match link {
             Ok(link) => link,
             Err(error) => {
                 faults.push(Fault::new(
@@ -297,7 +308,7 @@ fn check_chain(
         }
 
         let mut switch_faults = vec![];
-        match check_switch(bundle, files, &earlier, &mut switch_faults) {
+        match check_switch(&bundle, files, &earlier, &mut switch_faults) {
             Some(switch) => earlier.push(switch),
             None => earlier.clear(),
         }
@@ -314,10 +325,14 @@ fn check_chain(
     summary
 }
 
-fn check_chain_head(name: &str, chain: &Chain, head: Option<&Hash>, faults: &mut Vec<Fault>) {
+fn check_chain_head(
+    name: &str,
+    head: Option<&Hash>,
+    bundles: &ServiceSummary,
+    faults: &mut Vec<Fault>,
+) {
     // A service whose switches were all forgotten still has the hash of the last one.
-    let is_forgotten = chain.bundles.is_empty() && chain.head.is_some();
-    if chain.head.as_ref() != head && !is_forgotten {
+    if bundles.head.is_some() && head != bundles.head.as_ref() {
         faults.push(Fault::new(
             format!("{name}, /head"),
             "not the hash of the last bundle",
@@ -327,12 +342,12 @@ fn check_chain_head(name: &str, chain: &Chain, head: Option<&Hash>, faults: &mut
 
 /// Judges a switch with the cluster's own core.
 fn check_switch(
-    bundle: &Map<String, Value>,
+    bundle: &Value,
     files: &Files,
     earlier: &[Switch],
     faults: &mut Vec<Fault>,
 ) -> Option<Switch> {
-    let switch = match Switch::deserialize(sums::content(bundle)) {
+    let switch = match Switch::deserialize(bundle) {
         Ok(switch) => switch,
         Err(error) => {
             faults.push(Fault::new("/", format!("not a switch: {error}")));

@@ -105,22 +105,24 @@ pub fn run(source: &Source, options: &Options) -> Result<Report, ReplayError> {
     let candidates = options.candidates.for_services(history.services())?;
     let pace = history.pace(options.write_time);
     let mut recorded = PolicyRun::new(None, pace);
-    let mut candidate = PolicyRun::new(Some(&candidates), pace);
+    // Without another policy, a second run would only repeat the first.
+    let mut candidate = (!candidates.is_empty()).then(|| PolicyRun::new(Some(&candidates), pace));
     let mut truth = GroundTruth::default();
     steps::read(source, options, &mut |step| {
         recorded.take(&step, &history);
-        candidate.take(&step, &history);
         truth.take(&step, recorded.state());
         recorded.decide(&history, &truth, None);
-        candidate.decide(&history, &truth, Some(&recorded));
+        if let Some(candidate) = &mut candidate {
+            candidate.take(&step, &history);
+            candidate.decide(&history, &truth, Some(&recorded));
+        }
     })?;
     truth.end(history.last());
-    candidate.notes.extend(history.left_out());
     Ok(report::make(
         &history,
         &truth,
         &recorded,
-        &candidate,
+        candidate.as_ref().unwrap_or(&recorded),
         &candidates,
         options,
     ))

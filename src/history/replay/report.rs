@@ -195,6 +195,8 @@ pub(super) fn make(
 ) -> Report {
     let judge = Judge::new(truth, history.last(), options);
     let pace = history.pace(options.write_time);
+    let mut of_candidate = outcome(candidate, &judge);
+    of_candidate.notes.extend(history.left_out());
     Report {
         recording: recording(history),
         policy: policies
@@ -208,7 +210,7 @@ pub(super) fn make(
             .map(|recorded| switch_line(&recorded.switch))
             .collect(),
         recorded: outcome(recorded, &judge),
-        candidate: outcome(candidate, &judge),
+        candidate: of_candidate,
         outages: judge
             .outages
             .iter()

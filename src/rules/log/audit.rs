@@ -186,8 +186,8 @@ pub enum AuditAction {
         reason: String,
         lasts: Duration,
     },
-    /// The script of such a deploy has ended.
-    UnfreezeSeveral { services: BTreeSet<ServiceName> },
+    /// The script of a deploy has ended. Its freeze lasts until the application has started.
+    FinishDeploy { services: BTreeSet<ServiceName> },
     /// Delete the fences in DNS.
     DeleteFences {
         /// The service; `None` for all.
@@ -370,15 +370,6 @@ impl AuditAction {
         }
     }
 
-    pub(super) fn of_deploy_end(services: &BTreeSet<ServiceName>) -> Self {
-        if services.len() == 1 {
-            let service = services.first().cloned();
-            return Self::Unfreeze { service };
-        }
-        let services = services.clone();
-        Self::UnfreezeSeveral { services }
-    }
-
     pub(super) fn of_drain(target: DrainTarget, reason: String, lasts: Duration) -> Self {
         let lasts = Some(lasts);
         match target {
@@ -398,9 +389,8 @@ impl AuditAction {
     /// All services that it names.
     pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
         let several = match self {
-            Self::FreezeSeveral { services, .. } | Self::UnfreezeSeveral { services } => {
-                Some(services)
-            }
+            Self::FreezeSeveral { services, .. } => Some(services),
+            Self::FinishDeploy { services } if services.len() > 1 => Some(services),
             _ => None,
         };
         several.into_iter().flatten().chain(self.service())
@@ -420,7 +410,7 @@ impl AuditAction {
             Self::Abort { .. } => "abort",
             Self::Rollout { .. } => "rollout",
             Self::Freeze { .. } | Self::FreezeSeveral { .. } => "freeze",
-            Self::Unfreeze { .. } | Self::UnfreezeSeveral { .. } => "unfreeze",
+            Self::Unfreeze { .. } | Self::FinishDeploy { .. } => "unfreeze",
             Self::Drain { .. } => "drain",
             Self::Undrain { .. } => "undrain",
             Self::DrainServer { .. } => "drain-server",
@@ -464,6 +454,7 @@ impl AuditAction {
             Self::Freeze { service, .. }
             | Self::Unfreeze { service }
             | Self::DeleteFences { service } => service.as_ref(),
+            Self::FinishDeploy { services } => services.first().filter(|_| services.len() == 1),
             Self::Membership(_)
             | Self::RestoreCluster { .. }
             | Self::Revoke { .. }
@@ -474,7 +465,6 @@ impl AuditAction {
             | Self::Undrain { .. }
             | Self::UndrainServer { .. }
             | Self::FreezeSeveral { .. }
-            | Self::UnfreezeSeveral { .. }
             | Self::Reinstate { .. } => None,
         }
     }
@@ -511,7 +501,7 @@ impl AuditAction {
             | Self::Undrain { .. }
             | Self::UndrainServer { .. }
             | Self::WatchdogCommand { .. }
-            | Self::UnfreezeSeveral { .. }
+            | Self::FinishDeploy { .. }
             | Self::Reinstate { .. } => "",
         }
     }
@@ -571,8 +561,13 @@ impl fmt::Display for AuditAction {
             }
             Self::FreezeSeveral {
                 services, lasts, ..
-            } => write!(f, "{} for {}", join(services, ", "), human_duration(*lasts)),
-            Self::UnfreezeSeveral { services } => f.write_str(&join(services, ", ")),
+            } => write!(f, "{} for {}", name_some(services), human_duration(*lasts)),
+            Self::FinishDeploy { services } => {
+                if services.len() > 1 {
+                    write!(f, "{} ", name_some(services))?;
+                }
+                f.write_str("after the time to start, or sooner if it is up")
+            }
             Self::Freeze { service, .. }
             | Self::Unfreeze { service }
             | Self::DeleteFences { service } => f.write_str(if service.is_some() {
@@ -594,6 +589,16 @@ impl fmt::Display for AuditAction {
             }
             Self::Revoke { holder, .. } | Self::Reinstate { holder } => holder.fmt(f),
         }
+    }
+}
+
+/// `api, shop and 38 more`. A search for any of them still finds the entry.
+fn name_some(services: &BTreeSet<ServiceName>) -> String {
+    const NAMED: usize = 15;
+    let named = join(services.iter().take(NAMED), ", ");
+    match services.len().saturating_sub(NAMED) {
+        0 => named,
+        more => format!("{named} and {more} more"),
     }
 }
 

@@ -420,7 +420,9 @@ impl Action {
                 lasts,
                 ..
             } => AuditAction::of_deploy(services, freeze.reason.to_string(), *lasts),
-            Self::FinishDeploy { services, .. } => AuditAction::of_deploy_end(services),
+            Self::FinishDeploy { services, .. } => AuditAction::FinishDeploy {
+                services: services.clone(),
+            },
             Self::DrainOwn {
                 target,
                 reason,

@@ -28,7 +28,7 @@ pub struct Drain {
 
 /// The part that a person or one job has in a drain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DrainClaim {
+pub struct DrainClaim {
     pub by: String,
     pub reason: String,
     pub until: Option<Deadline>,
@@ -58,7 +58,7 @@ impl Drain {
         })
     }
 
-    pub(crate) fn claims(&self) -> Vec<DrainClaim> {
+    pub fn claims(&self) -> Vec<DrainClaim> {
         if !self.claims.is_empty() {
             return self.claims.clone();
         }

@@ -211,6 +211,11 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether a summary also names the switches that were replaced before it was due.
+    pub fn names_replaced_switches(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether each job of a pipeline has a freeze and a drain of its own.
     pub fn knows_deploys(self) -> bool {
         self >= Self::V3

@@ -13,13 +13,15 @@ use crate::log::command::Response;
 use crate::log::deploy::{Deploy, DeployId, DeployStage};
 use crate::log::holds::Freeze;
 use crate::log::refusal::{JOBS_LIMIT, Refusal};
-use crate::model::names::ServiceName;
+use crate::model::names::{LogTime, ServiceName};
 use crate::model::stamp::Stamp;
 use crate::service::state::ServiceState;
 use crate::state::State;
 
 /// For how long the end of a deploy is remembered.
 const KEPT_FOR: Duration = Duration::from_mins(5);
+
+const NEVER: LogTime = LogTime(u64::MAX);
 
 impl State {
     pub(super) fn begin_deploy(
@@ -102,11 +104,16 @@ impl State {
 
     /// Ends the deploys whose application is up again, or has had its time. It runs after the verdicts are counted.
     pub(super) fn follow_deploys(&mut self) {
-        if self.shortcuts.has_no_deadlines {
+        let now = self.log_time;
+        if now < self.shortcuts.next_deadline {
+            debug_assert!(self.services.values().all(|own| now < next_deadline(own)));
             return;
         }
         let mut changes = vec![];
         for (name, service) in &self.services {
+            if now < next_deadline(service) {
+                continue;
+            }
             let recent = service.recent_deploys();
             let next: Vec<_> = recent
                 .filter_map(|deploy| self.advance_deploy(service, deploy))
@@ -118,6 +125,8 @@ impl State {
         for (name, next) in changes {
             self.change_deploys(&name, |deploys| *deploys = next);
         }
+        let deadlines = self.services.values().map(next_deadline);
+        self.shortcuts.next_deadline = deadlines.min().unwrap_or(NEVER);
     }
 
     /// The deploy as it is now. `None` if it is forgotten.
@@ -179,6 +188,18 @@ impl State {
         if service.deploy_watch() != watched {
             self.health.catalogue_at = self.position.index;
         }
-        self.shortcuts.has_no_deadlines = false;
+        self.shortcuts.next_deadline = LogTime::default();
     }
+}
+
+/// When the service's freeze or one of its deploys may next change by itself.
+fn next_deadline(service: &ServiceState) -> LogTime {
+    let end = |freeze: &Freeze| freeze.until.map_or(NEVER, |until| until.at);
+    let of_deploys = service.recent_deploys().map(|deploy| match deploy.stage {
+        DeployStage::Running => end(&deploy.freeze),
+        // Any report can end it.
+        DeployStage::Starting { since, .. } => since,
+        DeployStage::Over { at, .. } => at.after(KEPT_FOR),
+    });
+    of_deploys.fold(service.lone_freeze().map_or(NEVER, end), LogTime::min)
 }

@@ -172,7 +172,9 @@ impl State {
         name: &ServiceName,
         freeze: Freeze,
     ) -> Result<Response, Refusal> {
-        self.shortcuts.has_no_deadlines &= freeze.until.is_none();
+        if let Some(until) = freeze.until {
+            self.shortcuts.next_deadline = self.shortcuts.next_deadline.min(until.at);
+        }
         self.service_mut(name)?.holds.freeze(freeze);
         Ok(Response::Done)
     }
@@ -258,18 +260,11 @@ impl State {
         let now = self.log_time;
         self.holds.freeze.take_if(|freeze| freeze.is_over(now));
 
-        let has_deadline = |service: &ServiceState| {
-            let is_timed = |freeze: &Freeze| freeze.until.is_some();
-            service.lone_freeze().is_some_and(is_timed) || service.recent_deploys().next().is_some()
-        };
-        if self.shortcuts.has_no_deadlines {
-            debug_assert!(!self.services.values().any(has_deadline));
-        } else {
+        if now >= self.shortcuts.next_deadline {
             self.update_each(
                 |service| service.lone_freeze().is_some_and(|own| own.is_over(now)),
                 |service| service.holds.pass_deadline(now),
             );
-            self.shortcuts.has_no_deadlines = !self.services.values().any(has_deadline);
         }
 
         let before = self.holds.drains.len() + self.holds.server_drains.len();

@@ -11,6 +11,7 @@ use crate::log::command::Action;
 use crate::model::names::{RegionName, ServiceName};
 use crate::model::shared_map::SharedMap;
 use crate::model::stamp::Stamp;
+use crate::service::state::ServiceState;
 use crate::state::State;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
@@ -57,8 +58,8 @@ impl State {
             self.outages
                 .sweep_witnesses(self.health.electorate(stamp.at, self.position.term));
             listener(self, Milestone::Sweep);
-            for name in SharedMap::clone(&self.services).keys() {
-                self.count_outages(name, listener);
+            for service in SharedMap::clone(&self.services).values() {
+                self.count_outages_of(service, listener);
             }
         }
     }
@@ -98,19 +99,27 @@ impl State {
     }
 
     fn count_outages(&mut self, name: &ServiceName, listener: Listener<'_>) {
-        let Some(service) = self.services.get(name) else {
-            self.outages.services.remove(name);
-            return listener(self, Milestone::Counted(name));
-        };
+        if let Some(service) = self.services.shared(name) {
+            return self.count_outages_of(&service, listener);
+        }
+        self.outages.services.remove(name);
+        listener(self, Milestone::Counted(name));
+    }
+
+    fn count_outages_of(&mut self, service: &ServiceState, listener: Listener<'_>) {
+        let name = &service.config().name;
         let electorate = self.health.electorate(self.log_time, self.position.term);
-        self.outages
+        let may_have_ledgers = self
+            .outages
             .count(electorate.health_of(service), self.version.number);
         listener(self, Milestone::Counted(name));
 
-        let keeps_removed = self.version.number.hashes_telling();
-        self.outages.retain_ledgers(name, |region| {
-            keeps_removed || service.config().region(region).is_some()
-        });
+        if may_have_ledgers {
+            let keeps_removed = self.version.number.hashes_telling();
+            self.outages.retain_ledgers(name, |region| {
+                keeps_removed || service.config().region(region).is_some()
+            });
+        }
     }
 
     /// Forgets the ledger of a region that was removed from its service.

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use crate::model::names::LogTime;
 use crate::model::record::DomainName;
 use crate::model::service::Service;
 use crate::model::shared_map::SharedMap;
@@ -11,8 +12,8 @@ use crate::model::shared_map::SharedMap;
 #[derive(Clone, Default)]
 pub(crate) struct Shortcuts {
     files: Option<FileIndex>,
-    /// No service has a freeze that ends by itself, or a recent deploy.
-    pub has_no_deadlines: bool,
+    /// Before this time, no service's freeze or deploy changes by itself.
+    pub next_deadline: LogTime,
     /// Each site has seen each probe pass, or is shut out from it.
     pub is_validation_closed: bool,
 }

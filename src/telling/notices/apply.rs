@@ -30,7 +30,8 @@ fn change_notices(
     stamp: Stamp,
     changes: &[NoticeChange],
 ) -> bool {
-    if rules.version().number.has_keyed_notices() {
+    let version = rules.version().number;
+    if version.has_keyed_notices() {
         notices.use_keys();
     }
     let route = |topic| switch_of(rules, topic).map(Route::of);
@@ -43,7 +44,11 @@ fn change_notices(
                 group,
                 channels,
             } => {
-                let grouping = group.as_ref().map(|kind| Grouping { kind, channels });
+                let grouping = group.as_ref().map(|kind| Grouping {
+                    kind,
+                    channels,
+                    version,
+                });
                 notices.begin(stamp, topic, text, grouping, route(topic))
             }
             NoticeChange::Ends { topic, text } => notices.end(stamp, topic, text, route(topic)),
@@ -51,7 +56,7 @@ fn change_notices(
                 group,
                 occasion,
                 text,
-            } => notices.summarise(stamp, *group, *occasion, text),
+            } => notices.summarise(stamp, *group, *occasion, text, version),
             NoticeChange::Swept { channel } => notices.note_swept(channel),
         };
     }

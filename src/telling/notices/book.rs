@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_rules::{
     Epoch, GroupKind, LogTime, NodeId, Occasion, Placement, RegionName, ServiceName, Shared, Stamp,
-    Switch, Topic,
+    Switch, Topic, Version,
 };
 use serde::{Deserialize, Serialize};
 
@@ -71,6 +71,7 @@ pub struct Summary {
 pub(crate) struct Grouping<'g> {
     pub(crate) kind: &'g GroupKind,
     pub(crate) channels: &'g [String],
+    pub(crate) version: Version,
 }
 
 /// Where the switch of a notice leads.
@@ -327,14 +328,22 @@ impl Notices {
         let mut notice = self.draft(stamp, topic, text, route);
         notice.key = self.key_of(topic, notice.index);
         self.open.insert(notice.index, topic);
-        if let (Some(Grouping { kind, channels }), Some(service)) = (grouping, topic.service()) {
+        if let (
+            Some(Grouping {
+                kind,
+                channels,
+                version,
+            }),
+            Some(service),
+        ) = (grouping, topic.service())
+        {
             notice.audience = Audience::Programs;
             self.grouped.insert(notice.index);
             notice.summarised_for = channels.to_vec();
             let owners = channels.iter().map(|name| Some(name.as_str()));
             for channel in std::iter::once(None).chain(owners) {
                 self.group_or_new(kind, channel, notice.index, stamp.at)
-                    .join(service, topic, text, stamp.at);
+                    .join(service, topic, text, version, stamp.at);
             }
         }
         self.push(notice);
@@ -419,6 +428,7 @@ impl Notices {
         id: u64,
         occasion: Occasion,
         text: &str,
+        version: Version,
     ) -> bool {
         let Some(group) = self.groups.get_mut(&id) else {
             return false;
@@ -456,7 +466,7 @@ impl Notices {
                         notice.index,
                         stamp.at,
                     )
-                    .join(service, &member.topic, "", stamp.at);
+                    .join(service, &member.topic, "", version, stamp.at);
                 }
             }
         }

@@ -4,11 +4,14 @@ use crate::findings::topic::TopicMeaning;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_rules::{GroupKind, LogTime, Occasion, ServiceName, Shared, Topic, clip};
+use quorate_rules::{GroupKind, LogTime, Occasion, ServiceName, Shared, Topic, Version, clip};
 use serde::{Deserialize, Serialize};
 
 /// How much of a notice a summary may quote, in characters.
 const QUOTE_LIMIT: usize = 300;
+
+/// With so many notices of one service, a group forgets those of its switches that have ended.
+const MEMBERS_LIMIT: usize = 8;
 
 /// Notices of one kind that begin less than this apart belong together.
 pub(crate) const SAME_WAVE: Duration = Duration::from_secs(30);
@@ -121,12 +124,24 @@ impl Group {
             && (is_lasting || self.is_young(now))
     }
 
-    pub(crate) fn join(&mut self, service: &ServiceName, topic: &Topic, text: &str, now: LogTime) {
+    pub(crate) fn join(
+        &mut self,
+        service: &ServiceName,
+        topic: &Topic,
+        text: &str,
+        version: Version,
+        now: LogTime,
+    ) {
         let members = self.services.entry(service.clone()).or_default();
         // What ends and begins again between two summaries is no news, and must not make the group grow.
         let earlier = members.iter().find(|it| it.topic == *topic);
         let was_over = earlier.and_then(|it| it.was_over);
-        members.retain(|it| !it.is_over || it.topic.word() != topic.word());
+        // But each switch has moved traffic.
+        let is_unsaid_switch = |member: &Member| member.is_switch() && member.was_over.is_none();
+        let has_room = version.names_replaced_switches() && members.len() < MEMBERS_LIMIT;
+        members.retain(|it| {
+            !it.is_over || it.topic.word() != topic.word() || has_room && is_unsaid_switch(it)
+        });
         members.reserve_exact(1);
         members.push(Member {
             topic: topic.clone(),

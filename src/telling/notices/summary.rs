@@ -341,10 +341,18 @@ impl ClusterState {
 
     fn clause_of(&self, member: &Member) -> (Rank, String) {
         if let Some(switch) = switch_of(self, &member.topic) {
+            let service = member
+                .topic
+                .service()
+                .and_then(|name| self.services().get(name));
+            let is_replaced = service.is_some_and(|own| own.epoch() > switch.epoch);
             let (rank, progress) = match switch.status() {
                 _ if switch.is_pending() => (Rank::Trouble, "traffic moves only after its steps"),
                 _ if switch.is_without_effect() => {
                     (Rank::Fine, "it was called off before traffic moved")
+                }
+                SwitchStatus::Observed | SwitchStatus::Decided if is_replaced => {
+                    (Rank::Fine, "a newer one replaced it")
                 }
                 SwitchStatus::Written if switch.answered().is_some() => {
                     (Rank::Change, "DNS answers it, but steps are left")

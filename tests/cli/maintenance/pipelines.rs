@@ -17,7 +17,9 @@ async fn two_jobs_with_one_certificate_share_a_drain() {
         let drain = target.replace("VERB", "drain") + " --reason deploy --for 15m --wait 0s";
         let undrain = target.replace("VERB", "undrain");
         ask("pipeline-ada", &drain).await.ends(exit);
-        ask("pipeline-ada", &drain).await.ends(exit);
+        let longer = ask("pipeline-ada", &drain.replace("15m", "20m")).await;
+        let longer = longer.ends(exit);
+        assert!(!format!("{longer:?}").contains("replaces"), "{longer:?}");
         let first = ask("pipeline-ada", &undrain).await.ends(0);
         first.shows("stays drained");
         let second = ask("pipeline-ada", &undrain).await.ends(0);
@@ -62,4 +64,18 @@ async fn a_freeze_takes_several_services_or_none() {
     assert_eq!(frozen(), "shop");
     ask("unfreeze --region us").await.ends(0);
     assert_eq!(frozen(), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_works_only_for_some_services_has_a_code_of_its_own() {
+    let world = World::of(["app", "shop"].map(|name| file(name, ""))).await;
+    world.ctl("freeze app --reason storm").await.ends(0);
+    let as_pipeline = async |words: &[&str]| world.run_as("pipeline-ada", words).await;
+    as_pipeline(&["freeze", "shop", "--reason", "deploy", "--for", "5m"])
+        .await
+        .ends(0);
+
+    let partly = as_pipeline(&["unfreeze", "app", "shop"]).await.ends(14);
+    partly.complains("it is done only for shop");
+    as_pipeline(&["unfreeze", "app"]).await.ends(3);
 }

@@ -1,6 +1,6 @@
 //! The lines of a preview about records that Quorate stops moving. They say what DNS answers, which may not be what was decided.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::change::{ServiceChange, Subject, change};
@@ -113,7 +113,7 @@ impl Plan {
     pub(super) async fn correct_by_dns(
         &self,
         cluster: Arc<dyn Cluster>,
-        changes: &mut [ServiceChange],
+        changes: &mut Vec<ServiceChange>,
     ) {
         self.correct_foreign_records(changes);
         let dropped = &self.effect.dropped;
@@ -122,6 +122,7 @@ impl Plan {
         }
         let records = dropped.iter().map(|(record, _)| record.clone()).collect();
         let readings = Readings::ask(cluster, &self.service.config().name, records).await;
+        changes.extend(self.abandoned_fences(&readings));
 
         for (record, decided) in dropped {
             let (found, others) = (readings.values(record), readings.other_answers(record));
@@ -138,6 +139,25 @@ impl Plan {
                 }
             }
         }
+    }
+
+    /// No later command knows the fence of a record that has left the file. All records of one name at a provider share it.
+    fn abandoned_fences(&self, dropped: &Readings) -> Vec<ServiceChange> {
+        let mut fences = BTreeMap::new();
+        for record in &dropped.records {
+            let shares_fence =
+                |other: &Record| other.provider == record.provider && other.name == record.name;
+            if !self.service.config().records.iter().any(shares_fence) {
+                let found = dropped.at_provider(record);
+                fences.extend(found.and_then(|own| Some((own.fence.as_ref()?, record))));
+            }
+        }
+        let hint = "delete it at the DNS provider, unless another service takes the record";
+        let line = |(place, record)| {
+            let detail = format!("{place} stays, too");
+            change(Subject::Fence, Some(record), detail, hint, false)
+        };
+        fences.into_iter().map(line).collect()
     }
 
     /// New values do not reach a record that others have pointed elsewhere.

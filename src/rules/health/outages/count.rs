@@ -36,7 +36,8 @@ pub struct Count<'a> {
 }
 
 impl Outages {
-    pub(crate) fn count(&mut self, health: ServiceHealth<'_>, version: Version) {
+    /// Returns `false` only if the service has no ledgers.
+    pub(crate) fn count(&mut self, health: ServiceHealth<'_>, version: Version) -> bool {
         let ServiceHealth {
             electorate,
             service,
@@ -51,7 +52,7 @@ impl Outages {
             .map(|region| service.detection_time(&region.name))
             .max();
         let (Some(horizon), Some(detection)) = (self.horizon, detection) else {
-            return;
+            return true;
         };
         let horizon = horizon.elapsed.saturating_sub(millis(detection));
         let outages = self.services.get_or_default(&file.name);
@@ -59,7 +60,7 @@ impl Outages {
             .settled
             .insert(outages.settled.map_or(now, |settled| settled.max(horizon)));
         if outages.ledgers.is_empty() && !service.has_dead_region() {
-            return;
+            return false;
         }
 
         let count = Count {
@@ -90,6 +91,7 @@ impl Outages {
                     .count(&count, region);
             }
         }
+        true
     }
 }
 

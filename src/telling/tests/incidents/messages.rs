@@ -235,6 +235,24 @@ fn a_shell_loop_floods_nobody() {
 }
 
 #[test]
+fn a_switch_that_is_undone_before_the_summary_is_still_named() {
+    let mut world = World::pair(3);
+    world.take_version();
+    world.posts();
+    for to in ["east", "west"] {
+        (0..3).for_each(|number| world.switch(number, to));
+        world.run(2);
+    }
+    world.run(20);
+    expect_posts(
+        &mut world,
+        &[
+            "switch to west (manual), and DNS answers it: app-0, app-1, app-2;…switch to east (manual), and a newer one replaced it: app-0, app-1, app-2;",
+        ],
+    );
+}
+
+#[test]
 fn the_end_of_an_alarm_shares_a_post_with_the_switches_that_it_held() {
     let mut world = World::pair(6);
     world.unwritable = (0..6).map(name).collect();
