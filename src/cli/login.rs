@@ -47,9 +47,7 @@ pub async fn run(
     connection: &Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let context_file = connection
-        .file()
-        .ok_or_else(|| usage("there is no home directory: give --config FILE"))?;
+    let context_file = connection.required_file()?;
     let context_file = std::path::absolute(context_file)?;
     let (mut access, issued) = AccessFile::load(&arguments.file)?;
     let Identity::Person {

@@ -67,6 +67,12 @@ impl Options {
         self.config.clone().or_else(context::default_file)
     }
 
+    /// The same for a command that writes it.
+    pub fn required_file(&self) -> Result<PathBuf, Failure> {
+        self.file()
+            .ok_or_else(|| usage("there is no home directory: give --config FILE"))
+    }
+
     /// The options and the environment alone.
     pub fn given(&self) -> &Context {
         &self.given

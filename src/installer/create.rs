@@ -90,9 +90,7 @@ pub(super) async fn run(
     connection: &Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let context_file = connection
-        .file()
-        .ok_or_else(|| usage("there is no home directory: give --config FILE"))?;
+    let context_file = connection.required_file()?;
     let inventory = inventory(&arguments, &context_file).await?;
     let _lock = inventory.lock()?;
     let shared = arguments

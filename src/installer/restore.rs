@@ -112,9 +112,7 @@ pub(super) async fn run(
 
 /// The CA's directory is enough: the context file and the admin's certificate may be lost too.
 fn find_ca(file: &ClusterFile, connection: &Options) -> Result<(Context, Inventory), Failure> {
-    let context_file = connection
-        .file()
-        .ok_or_else(|| usage("there is no home directory: give --config FILE"))?;
+    let context_file = connection.required_file()?;
     let mut context = match connection.context() {
         Err(_) if !context_file.exists() => Context::default(),
         context => context?,

@@ -141,13 +141,12 @@ impl Plan {
         }
     }
 
-    /// No later command knows the fence of a record that has left the file. All records of one name at a provider share it.
+    /// No later command knows the fence of a record that has left the file.
     fn abandoned_fences(&self, dropped: &Readings) -> Vec<ServiceChange> {
         let mut fences = BTreeMap::new();
         for record in &dropped.records {
-            let shares_fence =
-                |other: &Record| other.provider == record.provider && other.name == record.name;
-            if !self.service.config().records.iter().any(shares_fence) {
+            let mut remaining = self.service.config().records.iter();
+            if !remaining.any(|other| other.shares_fence(record)) {
                 let found = dropped.at_provider(record);
                 fences.extend(found.and_then(|own| Some((own.fence.as_ref()?, record))));
             }
