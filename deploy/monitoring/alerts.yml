@@ -7,6 +7,29 @@
 groups:
   - name: quorate
     rules:
+      - record: quorate:service_exposed
+        # One node that calls the service protected is enough. The states after `unless` are intended, or have their own alert.
+        expr: |
+          max by (service) (quorate_service_protected and on (instance) quorate_state_age_seconds <= 30) == 0
+          unless on (service) (
+            (
+              quorate_service_observe_only > 0
+              or quorate_service_in_window > 0
+              or quorate_service_frozen > 0
+              or quorate_service_drift > 0
+              or quorate_service_stalled > 0
+              or quorate_service_no_writes > 0
+              or quorate_service_blocked > 0
+              or quorate_service_overload > 0
+              or quorate_service_switch_open > 0
+            ) and on (instance) quorate_state_age_seconds <= 30
+          )
+          # The reason lies in a deploy, or in a region that people have drained. QuorateRegionDown warns if that is down.
+          unless on (service) quorate_finding{kind="not-protected",planned="true"}
+      - record: quorate:region_missing
+        expr: |
+          min by (service, region) (quorate_region_verdict and on (instance) quorate_state_age_seconds <= 30) < 0
+          unless on (region) (quorate_region_drained > 0 and on (instance) quorate_state_age_seconds <= 30)
       - alert: QuorateFailoverBlocked
         # A deploy may have the application down for five minutes, while another region lives.
         expr: |
@@ -44,25 +67,16 @@ groups:
         annotations:
           summary: "{{ $labels.service }}: an urgent finding has lasted for two minutes"
           action: "quoratectl status"
+      - alert: QuorateNoStandby
+        # One outage is one page, however many services share the region.
+        expr: count by (region) (quorate:region_missing and on (service) quorate:service_exposed)
+        for: 3m
+        labels: { severity: page }
+        annotations:
+          summary: "Region {{ $labels.region }} is down, so its services would not move if their active region died now"
+          action: "quoratectl status"
       - alert: QuorateNotProtected
-        # One node that calls the service protected is enough. The states after `unless` are intended, or have their own alert.
-        expr: |
-          max by (service) (quorate_service_protected and on (instance) quorate_state_age_seconds <= 30) == 0
-          unless on (service) (
-            (
-              quorate_service_observe_only > 0
-              or quorate_service_in_window > 0
-              or quorate_service_frozen > 0
-              or quorate_service_drift > 0
-              or quorate_service_stalled > 0
-              or quorate_service_no_writes > 0
-              or quorate_service_blocked > 0
-              or quorate_service_overload > 0
-              or quorate_service_switch_open > 0
-            ) and on (instance) quorate_state_age_seconds <= 30
-          )
-          # The reason lies in a deploy, or in a region that people have drained. QuorateRegionDown warns if that is down.
-          unless on (service) quorate_finding{kind="not-protected",planned="true"}
+        expr: quorate:service_exposed unless on (service) quorate:region_missing
         for: 3m
         labels: { severity: page }
         annotations:

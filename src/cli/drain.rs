@@ -31,6 +31,22 @@ pub struct Options {
     wait: Duration,
 }
 
+#[derive(Debug, Args)]
+#[group(skip)]
+pub struct EndOptions {
+    /// While it is down, first wait so long for the nodes to see it up
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = humantime::parse_duration)]
+    wait: Duration,
+}
+
+/// What the nodes know of a region or server.
+#[derive(Default)]
+struct Standing {
+    drain: Option<v1::Drain>,
+    /// For how many services it is down.
+    down: u32,
+}
+
 /// What is drained.
 #[derive(Serialize)]
 pub enum Target {
@@ -96,33 +112,56 @@ impl Target {
         }
     }
 
-    async fn read_drain(&self, session: &Session) -> Result<Option<v1::Drain>, Failure> {
+    async fn read_standing(&self, session: &Session) -> Result<Standing, Failure> {
         // A node that is behind would not know the drain yet.
         let consistency = Consistency::Linearizable.into();
-        Ok(match self {
+        let found = match self {
             Self::Region(name) => {
                 let request = v1::ListRegionsRequest { consistency };
                 let answer = session
                     .call(Kind::Read, request, Admin::list_regions)
                     .await?;
-                answer
-                    .regions
-                    .into_iter()
-                    .find(|status| status.region == *name)
-                    .and_then(|status| status.drain)
+                let mut regions = answer.regions.into_iter();
+                let own = regions.find(|status| status.region == *name);
+                own.map(|v1::RegionStatus { drain, down, .. }| Standing { drain, down })
             }
             Self::Server(address) => {
                 let request = v1::ListServersRequest { consistency };
                 let answer = session
                     .call(Kind::Read, request, Admin::list_servers)
                     .await?;
-                answer
-                    .servers
-                    .into_iter()
-                    .find(|status| status.address == *address)
-                    .and_then(|status| status.drain)
+                let mut servers = answer.servers.into_iter();
+                let own = servers.find(|status| status.address == *address);
+                own.map(|v1::ServerStatus { drain, down, .. }| Standing { drain, down })
             }
-        })
+        };
+        Ok(found.unwrap_or_default())
+    }
+
+    /// The nodes see a restart some probes late. Without the drain, those seconds would be an outage, and page.
+    pub async fn await_recovery(
+        &self,
+        options: &EndOptions,
+        session: &Session,
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
+        let (_, name) = self.words();
+        // The end of the drain reports a cluster that does not answer.
+        let ask = async || Ok(self.read_standing(session).await.unwrap_or_default());
+        let describe = |standing: &Standing| {
+            let down = usize::try_from(standing.down).unwrap_or(usize::MAX);
+            (standing.drain.is_some() && down > 0)
+                .then(|| format!("{name} is still down for {}", count_services(down)))
+        };
+        let waiting = |standing: &Standing| {
+            describe(standing).map(|line| format!("{line}; `--wait 0s` ends the drain at once"))
+        };
+        let unknown = |why: &str| Failure::new(Exit::Unreachable, why);
+        let last = progress::follow(options.wait, screen, ask, waiting, unknown).await?;
+        if let Some(line) = describe(&last) {
+            screen.warn(format!("{line}: without a drain, that is an outage"));
+        }
+        Ok(())
     }
 }
 
@@ -188,7 +227,7 @@ async fn follow(
     screen: &mut Screen<'_>,
 ) -> Result<v1::Drain, Failure> {
     let (noun, name) = target.words();
-    let ask = async || target.read_drain(session).await;
+    let ask = async || Ok(target.read_standing(session).await?.drain);
     let describe = |drain: &Option<v1::Drain>| {
         let remaining = &drain.as_ref()?.remaining;
         let goes_on = remaining

@@ -161,6 +161,13 @@ fn blocked_by(answer: &ExplainResponse) -> String {
             let region = answer.candidate.as_deref().unwrap_or_default();
             format!("it waits until {} is up", printable(region))
         }
+        None if rule == Rule::CandidateClean.as_str() => {
+            let region = answer.candidate.as_deref().unwrap_or_default();
+            format!(
+                "it waits until the probes of {} pass steadily",
+                printable(region)
+            )
+        }
         Some(left) => format!(
             "a switch is possible {}{}",
             earliest(Duration::from_millis(left)),

@@ -32,6 +32,8 @@ pub enum Command {
     Undrain {
         /// The region
         region: RegionName,
+        #[command(flatten)]
+        options: drain::EndOptions,
     },
 }
 
@@ -55,7 +57,9 @@ pub async fn run(
         Command::Drain { region, options } => {
             drain::run(Target::Region(region.to_string()), options, session, screen).await
         }
-        Command::Undrain { region } => {
+        Command::Undrain { region, options } => {
+            let target = Target::Region(region.to_string());
+            target.await_recovery(&options, session, screen).await?;
             let request = v1::UndrainRegionRequest {
                 region: region.to_string(),
             };
@@ -67,7 +71,6 @@ pub async fn run(
             let goes_on = drain::goes_on(answer.consequences.as_ref());
             screen.report(answer.consequences.take());
             if goes_on {
-                let target = Target::Region(region.to_string());
                 return screen.answer(&answer, |_| drain::describe_lasting(&target));
             }
             screen.answer(&answer, |answer| describe_undrain(&region, answer, &moving))

@@ -33,6 +33,8 @@ pub enum Command {
     Undrain {
         /// Its IP address
         address: IpAddr,
+        #[command(flatten)]
+        options: drain::EndOptions,
     },
 }
 
@@ -62,14 +64,15 @@ pub async fn run(
             )
             .await
         }
-        Command::Undrain { address } => {
+        Command::Undrain { address, options } => {
+            let target = Target::Server(address.to_string());
+            target.await_recovery(&options, session, screen).await?;
             let request = v1::UndrainServerRequest {
                 address: address.to_string(),
             };
             let mut answer = session
                 .call(Kind::Write, request, Admin::undrain_server)
                 .await?;
-            let target = Target::Server(address.to_string());
             let text = if drain::goes_on(answer.consequences.as_ref()) {
                 drain::describe_lasting(&target)
             } else {

@@ -290,7 +290,7 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
         }
         (Code::DeadlineExceeded | Code::Cancelled, _) => UNKNOWN_OUTCOME_HINT,
         (Code::PermissionDenied, _) => {
-            "use a certificate with that role (`quoratectl pki issue DIR --person NAME --role ROLE`)"
+            "another role needs another certificate (`quoratectl pki issue DIR --person NAME --role ROLE`)"
         }
         (Code::Unauthenticated, _) => {
             "ask an admin for an access file with a new certificate, and run `quoratectl login FILE`"

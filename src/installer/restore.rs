@@ -24,7 +24,7 @@ use super::{access, agree_on, apply, certificates, check, machines, turns};
 use quorate_base::runtime::unix_time;
 use quorate_client::connect::Options;
 use quorate_client::context::Context;
-use quorate_client::failure::{Exit, Failure, usage};
+use quorate_client::failure::{Exit, Failure};
 use quorate_client::files;
 use quorate_client::lease_holders::warning_of_restore;
 use quorate_client::output::{Screen, count_services, table};

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::answer::{Failure, Progress, Stage};
 use super::route::Route;
 use super::{own_trouble, tls};
-use quorate_base::runtime::{self, Connection};
+use quorate_base::runtime::{self, Connection, FirstSender};
 use quorate_rules::{Target, Tls};
 
 /// How long an attempt runs alone before the next address is tried in parallel (RFC 8305 §5, "Connection Attempt Delay").
@@ -27,13 +27,14 @@ pub(super) async fn connect(
     route: &Route,
     target: &Target,
     tls: Option<&Tls>,
+    first: FirstSender,
     progress: &Progress,
 ) -> Result<Connection, Failure> {
     let stream = if route.proxy.is_some() {
         Box::pin(tunnel(route, target, progress)).await?
     } else {
         progress.enter(Stage::Connecting);
-        let (stream, address) = connect_first(&route.addresses).await?;
+        let (stream, address) = connect_first(&route.addresses, first).await?;
         progress.reach(address.ip());
         stream
     };
@@ -73,9 +74,10 @@ async fn tunnel(
 /// it is for every address: one without IPv6 must still see a region die.
 pub(super) async fn connect_first(
     addresses: &[SocketAddr],
+    first: FirstSender,
 ) -> Result<(Connection, SocketAddr), Failure> {
     if let [only] = addresses {
-        return attempt(*only).await;
+        return attempt(*only, first).await;
     }
     let mut addresses = addresses.iter().copied();
     let mut attempts = FuturesUnordered::new();
@@ -83,7 +85,7 @@ pub(super) async fn connect_first(
     loop {
         let next = addresses.next();
         let may_have_more = next.is_some();
-        attempts.extend(next.map(attempt));
+        attempts.extend(next.map(|address| attempt(address, first)));
         tokio::select! {
             Some(ended) = attempts.next() => match ended {
                 Ok(connected) => return Ok(connected),
@@ -96,8 +98,11 @@ pub(super) async fn connect_first(
     }
 }
 
-async fn attempt(address: SocketAddr) -> Result<(Connection, SocketAddr), Failure> {
-    match runtime::connect(address).await {
+async fn attempt(
+    address: SocketAddr,
+    first: FirstSender,
+) -> Result<(Connection, SocketAddr), Failure> {
+    match runtime::connect(address, first).await {
         Ok(stream) => Ok((stream, address)),
         Err(error) => Err(refusal(address, error)),
     }
@@ -197,7 +202,11 @@ mod tests {
             vec![silent, open],
             vec![silent, vacant, silent, open],
         ] {
-            let connected = timeout(Duration::from_secs(10), connect_first(&addresses)).await;
+            let connected = timeout(
+                Duration::from_secs(10),
+                connect_first(&addresses, FirstSender::Either),
+            )
+            .await;
             let (mut stream, _) = connected
                 .unwrap_or_else(|_| panic!("no connection: {addresses:?}"))
                 .unwrap();
@@ -208,8 +217,11 @@ mod tests {
             stream.shutdown().await.unwrap();
             drop(accepted);
         }
-        let refused = connect_first(&[vacant, vacant]).await.err().unwrap();
+        let refused = connect_first(&[vacant, vacant], FirstSender::Client)
+            .await
+            .err()
+            .unwrap();
         assert_eq!(refused.to_string(), "cannot connect: connection refused");
-        assert!(connect_first(&[]).await.is_err());
+        assert!(connect_first(&[], FirstSender::Client).await.is_err());
     }
 }

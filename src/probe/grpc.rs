@@ -16,6 +16,7 @@ use tonic_health::pb::{
 use super::answer::{Answer, BODY_LIMIT, Failure, Progress, Stage};
 use super::connect::connect;
 use super::route::Route;
+use quorate_base::runtime::FirstSender;
 use quorate_rules::GrpcCheck;
 
 /// Passes if the service is SERVING.
@@ -25,7 +26,14 @@ pub(super) async fn check(
     progress: &Progress,
 ) -> Result<Answer, Failure> {
     let headers = route.headers(&check.access, true)?;
-    let stream = connect(route, &check.target, check.tls.as_ref(), progress).await?;
+    let stream = connect(
+        route,
+        &check.target,
+        check.tls.as_ref(),
+        FirstSender::Client,
+        progress,
+    )
+    .await?;
     progress.enter(Stage::Waiting);
     ask(stream, check, headers).await
 }

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::answer::{Failure, Progress, Stage};
 use super::connect::connect_first;
-use quorate_base::runtime::Connection;
+use quorate_base::runtime::{Connection, FirstSender};
 use quorate_rules::AccessName;
 
 /// The longest answer to `CONNECT` that is read, in bytes.
@@ -26,7 +26,7 @@ pub struct ProxyRoute {
 impl ProxyRoute {
     pub async fn connect(&self, progress: &Progress) -> Result<Connection, Failure> {
         progress.enter(Stage::ReachingProxy);
-        let connected = connect_first(&self.addresses).await;
+        let connected = connect_first(&self.addresses, FirstSender::Client).await;
         let (stream, _) = connected.map_err(|why| self.trouble(&why.to_string()))?;
         Ok(stream)
     }

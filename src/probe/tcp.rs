@@ -5,6 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::answer::{Answer, BODY_LIMIT, Failure, Progress, Stage};
 use super::connect::connect;
 use super::route::Route;
+use quorate_base::runtime::FirstSender;
 use quorate_rules::TcpCheck;
 
 /// Passes as soon as the answer contains the expected text. Fails if the answer ends or reaches [`BODY_LIMIT`] without it.
@@ -13,7 +14,7 @@ pub(super) async fn check(
     check: &TcpCheck,
     progress: &Progress,
 ) -> Result<Answer, Failure> {
-    let mut stream = connect(route, &check.target, None, progress).await?;
+    let mut stream = connect(route, &check.target, None, FirstSender::Either, progress).await?;
     progress.enter(Stage::Waiting);
     if let Some(text) = &check.send {
         stream

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::history::replay::{self, CandidatePolicies, Options, PolicyOutcome};
-use quorate::rules::{Action, ClusterVersion, Response};
+use quorate::rules::{Action, ClusterVersion, DeployId, Freeze, Response};
 
 use super::policies::{POLICY, events, fault, replay};
 use crate::common::recording::{self, World};
@@ -55,6 +55,30 @@ fn assert_about(ms: u64, seconds: u64) {
         ms.abs_diff(seconds * 1_000) <= 1_000,
         "{ms} ms, not {seconds} s"
     );
+}
+
+#[test]
+fn a_failure_during_a_deploy_is_an_outage_only_if_it_outlasts_the_deploy() {
+    for (until, outages) in [(35, 0), (80, 1)] {
+        let mut world = world_of(file(POLICY), &[("west", 10, until)]);
+        world.apply(Action::RaiseVersion(ClusterVersion::proposed()));
+        world.run(8_000);
+        world.apply(Action::BeginDeploy {
+            services: ["app".parse().unwrap()].into(),
+            id: DeployId(1),
+            freeze: Freeze {
+                by: "ci".into(),
+                reason: "deploy".into(),
+                until: None,
+            },
+            lasts: Duration::from_secs(40),
+        });
+        world.run(100_000);
+        let report = replay(&world, &Options::default());
+        assert_eq!(report.outages.len(), outages, "until {until} s");
+        assert_eq!(report.recorded.missed, []);
+        assert_eq!(report.recorded.false_switches, 0);
+    }
 }
 
 #[test]

@@ -234,6 +234,30 @@ async fn other_machines_need_the_password() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_changed_password_ends_an_open_stream() {
+    let with_password = |text| Access::new([127, 0, 0, 1].into(), Some(&Secret::new(text)), false);
+    let (access, seen) = tokio::sync::watch::channel(with_password("secret"));
+    let request = Request::get("/overview").header("authorization", "Basic OnNlY3JldA==");
+    let routes = page::routes(cluster(), seen);
+    let answer = routes.oneshot(request.body(Body::empty()).unwrap()).await;
+    let mut events = answer.unwrap().into_body();
+    assert!(events.frame().await.is_some());
+
+    access.send_replace(with_password("secret"));
+    assert!(events.frame().await.is_some(), "a reload changes nothing");
+    access.send_replace(with_password("another"));
+    assert!(events.frame().await.is_none());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
+async fn ten_tabs_stay_live_and_a_silent_stream_is_replaced() {
+    let page = Page::serve(cluster(), Access::Local).await;
+    let mistakes = browser::check("streams.mjs", &[page.address.to_string()], || {});
+    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
+}
+
 fn freeze(fake: &Fake, service: &str) {
     let freeze = Freeze {
         by: "ada".into(),

@@ -188,6 +188,7 @@ async fn the_filter_takes_names_addresses_regions_and_conditions() {
     for (query, found) in [
         ("filter=MAIL-2.example", &["mail-2"][..]),
         ("filter=203.0.113.17", &["api-3"]),
+        ("filter=203.0.113.1", &["api-1"]),
         ("filter=+api%20ap-south", &["api-3"]),
         ("filter=is%3Afailed-over&skip=99", &["shop-5"]),
         ("filter=%C3%A4", &[]),

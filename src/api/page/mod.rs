@@ -24,7 +24,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -45,6 +45,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const STREAM_LIFETIME: Duration = LIFETIME.saturating_sub(Duration::from_secs(10));
 /// How long a browser waits before that, in ms.
 const RETRY: &str = "retry: 500\n\n";
+const EVENTS: &str = "text/event-stream";
 /// The browser loads and runs nothing but the files of this page.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
@@ -79,8 +80,9 @@ async fn guard(
     next: Next,
 ) -> Response {
     let checked = access.borrow().check(request.headers());
+    let headers = request.headers().clone();
     let mut response = match checked {
-        Ok(()) => next.run(request).await,
+        Ok(()) => end_with_access(next.run(request).await, access, headers),
         Err(refusal) => *refusal,
     };
     for (name, value) in [
@@ -96,6 +98,26 @@ async fn guard(
     response
 }
 
+/// Ends a stream of events as soon as its request would be refused, as after a change of the password.
+fn end_with_access(
+    response: Response,
+    mut access: watch::Receiver<Access>,
+    request: HeaderMap,
+) -> Response {
+    let kind = response.headers().get(header::CONTENT_TYPE);
+    if kind.is_none_or(|kind| kind != EVENTS) {
+        return response;
+    }
+    let refused = async move {
+        let is_refused = |access: &Access| access.check(&request).is_err();
+        if access.wait_for(is_refused).await.is_err() {
+            // Nothing can change the access any more.
+            std::future::pending::<()>().await;
+        }
+    };
+    response.map(|events| Body::from_stream(events.into_data_stream().take_until(refused)))
+}
+
 fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("these types have names as keys")
 }
@@ -108,7 +130,7 @@ fn event_stream(updates: impl Stream<Item = Bytes> + Send + 'static) -> Response
         .map(Ok::<_, Infallible>);
     // The next stream needs a connection that lasts as long as this one.
     let headers = [
-        (header::CONTENT_TYPE, "text/event-stream"),
+        (header::CONTENT_TYPE, EVENTS),
         (header::CONNECTION, "close"),
     ];
     (headers, Body::from_stream(events)).into_response()

@@ -76,7 +76,7 @@ impl Overview {
     pub fn grid(&self, query: &Query) -> Grid<'_> {
         let is_match = |row: &&Row| match &query.service {
             Some(name) => row.name.as_str() == name,
-            None => query.words.iter().all(|word| row.keywords.contains(word)),
+            None => query.is_found_in(&row.keywords),
         };
         let mut found: Vec<_> = self.rows.iter().filter(is_match).collect();
         // A name such as `api` may be a part of hundreds of others.

@@ -16,24 +16,55 @@ const addressOf = (view) => `#${new URLSearchParams(Object.entries(view).filter(
 // The view that `parts` belong to.
 let view = wanted();
 let source = null;
+let connectedAt = openedAt;
+let nextConnection = null;
+
+// A stream can die without an error, as when a phone changes its network.
+const SILENT_AFTER_MS = 10000;
+const PAUSE_MS = 2000;
+
+// A browser opens at most six connections to a node. So only the tab that was used last keeps its stream, and the others take turns.
+const otherTabs = new BroadcastChannel('stream');
+let keepsStream = true;
+otherTabs.onmessage = () => { keepsStream = false; };
+
+function claimStream() {
+  keepsStream = true;
+  otherTabs.postMessage('claimed');
+}
+
+function pause() {
+  source.close();
+  nextConnection = setTimeout(connect, PAUSE_MS);
+}
 
 function connect() {
   source?.close();
+  clearTimeout(nextConnection);
+  connectedAt = performance.now();
   const asked = wanted();
+  let events = [];
   source = new EventSource(`overview?${asked}`);
   source.onmessage = (event) => {
-    const changed = JSON.parse(event.data);
-    // A node with a newer release needs the newer page.
-    if (changed.cluster && parts.cluster && parts.cluster.release !== changed.cluster.release) location.reload();
-    Object.assign(parts, changed);
-    view = asked;
-    receivedAt = performance.now();
-    render();
+    // The checks of the other nodes come with the second event.
+    if (events.push(JSON.parse(event.data)) === 1 && !keepsStream) return;
+    receive(Object.assign({}, ...events), asked);
+    events = [];
+    if (!keepsStream) pause();
   };
   source.onerror = () => {
     // The browser reconnects by itself, unless the node refused the request.
-    if (source.readyState === EventSource.CLOSED) setTimeout(connect, 2000);
+    if (source.readyState === EventSource.CLOSED) pause();
   };
+}
+
+function receive(changed, asked) {
+  // A node with a newer release needs the newer page.
+  if (changed.cluster && parts.cluster && parts.cluster.release !== changed.cluster.release) location.reload();
+  Object.assign(parts, changed);
+  view = asked;
+  receivedAt = performance.now();
+  render();
 }
 
 const sinceLastEvent = () => performance.now() - (receivedAt ?? openedAt);
@@ -586,10 +617,15 @@ addEventListener('keydown', (event) => {
 function followAddress() {
   filterField.value = wanted().get('filter') ?? '';
   scrollTo(0, 0);
+  claimStream();
   connect();
 }
 
 addEventListener('hashchange', followAddress);
-// Each event draws the page. Without events, the ages must go on.
-setInterval(() => sinceLastEvent() > 1500 && render(), 1000);
+addEventListener('focus', claimStream);
+setInterval(() => {
+  // Each event draws the page. Without events, the ages must go on.
+  if (sinceLastEvent() > 1500) render();
+  if (hasLostNode() && performance.now() - connectedAt > SILENT_AFTER_MS) connect();
+}, 1000);
 followAddress();

@@ -1,5 +1,7 @@
 //! What a viewer asks `/overview` for.
 
+use std::net::IpAddr;
+
 /// The longest filter, in bytes: a domain name fits. Each word is searched in every service.
 const FILTER_LIMIT: usize = 1_000;
 const WORDS_LIMIT: usize = 16;
@@ -36,6 +38,14 @@ impl Query {
             }
         }
         Ok(query)
+    }
+
+    /// Whether a service with these keywords has all words. An address counts only as a whole: 192.0.2.1 is not 192.0.2.10.
+    pub fn is_found_in(&self, keywords: &str) -> bool {
+        self.words.iter().all(|word| match word.parse::<IpAddr>() {
+            Ok(address) => keywords.split(' ').any(|own| own.parse() == Ok(address)),
+            Err(_) => keywords.contains(word),
+        })
     }
 }
 

@@ -20,6 +20,7 @@ use std::{
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::statvfs::statvfs;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpSocket;
 use tokio::runtime::Handle;
 use tonic::transport::{Channel, Endpoint};
 
@@ -67,16 +68,32 @@ pub fn disk_space(dir: &Path) -> io::Result<DiskSpace> {
     Ok(DiskSpace { free, total })
 }
 
+/// Who sends first on a new connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FirstSender {
+    Client,
+    Either,
+}
+
 /// Connects to one address.
-pub async fn connect(address: SocketAddr) -> io::Result<Connection> {
+pub async fn connect(address: SocketAddr, first: FirstSender) -> io::Result<Connection> {
     #[cfg(feature = "testing")]
     if let Some(internet) = simulated::INTERNET.get() {
         return internet.connect(address);
     }
-    let stream = tokio::net::TcpStream::connect(address).await?;
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
     // Messages are small and single: waiting to fill a segment would only delay them.
-    stream.set_nodelay(true)?;
-    Ok(Box::new(stream))
+    socket.set_nodelay(true)?;
+    if first == FirstSender::Client {
+        // Acknowledgements then travel with the request and with the close. A server that greets would wait for the first one.
+        #[cfg(target_os = "linux")]
+        socket2::SockRef::from(&socket).set_tcp_quickack(false)?;
+    }
+    Ok(Box::new(socket.connect(address).await?))
 }
 
 /// Asks the kernel from which address it would reach this one. Nothing is sent.

@@ -104,12 +104,28 @@ pub(super) fn describe(report: &Report, wanted: &[ServiceName]) -> String {
         );
     }
     let _ = write!(text, "\n{}", summary(report));
+    if listed.len() < report.timeline.len() {
+        let _ = writeln!(
+            text,
+            "these figures cover all {}, and the lists {}; `-o json` has all",
+            count_services(report.timeline.len()),
+            listed.len()
+        );
+    }
     let mut all = vec![];
     for (column, switches) in [
         ("actual", &report.actual),
         ("recorded", &report.recorded.switches),
         ("candidate", &report.candidate.switches),
     ] {
+        let repeats_recorded = match column {
+            "actual" => report.reproduces_recording && report.policy.is_empty(),
+            "candidate" => report.policy.is_empty(),
+            _ => false,
+        };
+        if repeats_recorded {
+            continue;
+        }
         // An adoption moves no traffic, and every service has one.
         let moves = switches
             .iter()
@@ -137,16 +153,7 @@ pub(super) fn describe(report: &Report, wanted: &[ServiceName]) -> String {
             all.into_iter().map(|(column, switch)| row(column, switch))
         )
     );
-    text += &findings(report, &listed);
-    let others = report.timeline.len().saturating_sub(listed.len());
-    if others > 0 && wanted.is_empty() {
-        let _ = writeln!(
-            text,
-            "not listed: {}; `-o json` has all",
-            count_services(others)
-        );
-    }
-    text
+    text + &findings(report, &listed)
 }
 
 /// The outages that traffic did not escape, and what the replay could not repeat.

@@ -88,6 +88,9 @@ impl CandidatePolicies {
                 known: known(),
             })
         };
+        for name in &self.only {
+            find(name)?;
+        }
         let mut policies = BTreeMap::new();
         for file in &self.files {
             let wrong =

@@ -235,6 +235,10 @@ impl GroundTruth {
                     continue;
                 }
                 for (address, health) in self.judge_region(state, region, endpoints) {
+                    // A deploy is planned work. What outlasts it is found at its end, which changes the catalogue.
+                    if health == RegionHealth::Failing && service.deploying_since().is_some() {
+                        continue;
+                    }
                     let changes = self.changes.entry((key.clone(), address)).or_default();
                     if changes.last().is_none_or(|(_, last)| *last != health) {
                         changes.push((stamp, health));

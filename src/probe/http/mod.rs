@@ -27,6 +27,7 @@ pub use self::response::{Expectation, ParseJson, Reply};
 use super::answer::{Answer, Failure, Progress};
 use super::connect::{bounded, connect};
 use super::route::Route;
+use quorate_base::runtime::FirstSender;
 use quorate_rules::{HttpCheck, RegionName};
 
 /// The first request of a probe in HTTP/1.1, which is the same each time.
@@ -131,7 +132,15 @@ async fn ask(
         };
     }
 
-    let connect = || connect(route, &check.target, check.tls.as_ref(), progress);
+    let connect = || {
+        connect(
+            route,
+            &check.target,
+            check.tls.as_ref(),
+            FirstSender::Client,
+            progress,
+        )
+    };
     if check.is_http2 {
         let request = request::build(check, step, route, None)?;
         let stream = connect().await?;

@@ -566,7 +566,7 @@ impl fmt::Display for AuditAction {
                 if services.len() > 1 {
                     write!(f, "{} ", name_some(services))?;
                 }
-                f.write_str("after the time to start, or sooner if it is up")
+                f.write_str("once the application is up, or has had its time to start")
             }
             Self::Freeze { service, .. }
             | Self::Unfreeze { service }

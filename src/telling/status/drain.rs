@@ -10,6 +10,7 @@ use quorate_rules::{
 };
 
 use crate::state::ClusterState;
+use crate::status::forecast::failing_probes;
 use crate::status::service::has_missed_switch;
 use crate::wording::Describe;
 
@@ -280,6 +281,11 @@ impl ClusterState {
                     .clears_at
                     .is_some_and(|at| at.since(self.log_time()) <= BRIEF_WAIT)
         };
+        // After a restart, a region needs some passes until it counts as clean.
+        let is_recovering = |result: &RuleResult| match &result.detail {
+            Sentence::SitesClean(region, _) => failing_probes(self, service, region).is_empty(),
+            _ => false,
+        };
         let joins_soon = |intent: &Intent| {
             intent.cause.capabilities().subject == Subject::Joining
                 && self
@@ -289,6 +295,7 @@ impl ClusterState {
         };
         if let DrainHold::Rule(result) = hold
             && (is_brief(result)
+                || is_recovering(result)
                 || result.rule == Rule::MinActive
                     && self.moves(service).wanted_switches().iter().any(joins_soon))
         {

@@ -50,6 +50,20 @@ fn the_last_live_region_stays_until_another_is_up() {
 }
 
 #[test]
+fn a_drain_waits_for_a_standby_that_has_just_been_restarted() {
+    let mut app = app();
+    app.policy.fall_among = Some(5);
+    let mut cluster = Cluster::at_rest(app);
+    cluster.all_report(&[1, 2], Outcome::Pass, (0, 2));
+    assert_eq!(cluster.drains("eu", None).play(), "");
+    let waiting = progress(&cluster, "eu");
+    assert!(matches!(waiting, DrainProgress::Waiting(_)), "{waiting:?}");
+
+    cluster.all_see(&[1, 2], Outcome::Pass);
+    assert_eq!(cluster.play(), "drain: us");
+}
+
+#[test]
 fn a_failover_goes_to_a_drained_region_only_as_the_last_resort() {
     let mut cluster = Cluster::at_rest(app());
     assert_eq!(cluster.drains("us", None).kill(&[0]).play(), "failover: ap");

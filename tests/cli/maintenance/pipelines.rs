@@ -79,3 +79,18 @@ async fn a_command_that_works_only_for_some_services_has_a_code_of_its_own() {
     partly.complains("it is done only for shop");
     as_pipeline(&["unfreeze", "app"]).await.ends(3);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drain_ends_only_when_the_nodes_have_seen_the_restart() {
+    let world = World::of([file("app", "")]).await;
+    let drain = "region drain us --reason deploy --wait 0s";
+    world.ctl(drain).await.ends(0);
+    world.fake.report(|_, region| region == "eu");
+    let early = world.ctl("region undrain us --wait 1s").await.ends(0);
+    early.complains("us is still down for 1 service; `--wait 0s` ends the drain at once");
+    early.complains("without a drain, that is an outage");
+
+    world.ctl(drain).await.ends(0);
+    world.fake.report(|_, _| true);
+    assert_eq!(world.ctl("region undrain us").await.ends(0).err, "");
+}

@@ -62,11 +62,17 @@ impl Plan {
         {
             changes.push(answer(record, old.as_ref(), new));
         }
+        let old_records = self.old_service.as_ref().map(|old| old.records.len());
+        let keeps_no_record = old_records == Some(dropped.len());
         for (record, rrset) in dropped {
             let detail = format!("{record} loses its failover and stays at {rrset}");
-            let hint = format!(
-                "is this file for another service? then change its `name`: `{name}` exists already"
-            );
+            let hint = if keeps_no_record {
+                format!(
+                    "is this file for another service? then change its `name`: `{name}` exists already"
+                )
+            } else {
+                String::new()
+            };
             let old = Some(rrset.to_string());
             changes.push(ServiceChange {
                 old,
