@@ -1,23 +1,21 @@
 //! The holds that a command ends and the moves that follow it, for people.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
+use crate::output::some_of;
 use quorate_proto::v1::{ComingMove, Consequences, Hold};
 use quorate_rules::{human_duration, printable};
 
-/// One line for each hold, and one for all services that move alike.
+/// One line for all services that had the same hold, and one for all that move alike.
 pub fn describe(consequences: &Consequences) -> String {
-    let mut lines = vec![];
-    for hold in &consequences.ended {
-        lines.push(match &hold.replaced_by {
-            Some(new) => format!("{}: this replaces {} with {new}", owner(hold), hold.detail),
-            None => format!("{}: this ends {}", owner(hold), hold.detail),
-        });
-    }
-    for hold in &consequences.remaining {
-        lines.push(format!("{}: still held by {}", owner(hold), hold.detail));
-    }
+    let mut lines = describe_holds(&consequences.ended, |hold| match &hold.replaced_by {
+        Some(new) => format!("this replaces {} with {new}", hold.detail),
+        None => format!("this ends {}", hold.detail),
+    });
+    lines.extend(describe_holds(&consequences.remaining, |hold| {
+        format!("still held by {}", hold.detail)
+    }));
 
     let mut groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for coming in &consequences.moves {
@@ -55,6 +53,20 @@ pub fn describe(consequences: &Consequences) -> String {
         .iter()
         .flat_map(|line| ["  ".to_owned(), printable(line), "\n".to_owned()])
         .collect()
+}
+
+/// Each sentence once, in the order of its first hold.
+fn describe_holds(holds: &[Hold], word: impl Fn(&Hold) -> String) -> Vec<String> {
+    let mut groups: HashMap<String, (usize, Vec<String>)> = HashMap::new();
+    for (place, hold) in holds.iter().enumerate() {
+        let (_, owners) = groups.entry(word(hold)).or_insert((place, vec![]));
+        owners.push(owner(hold).to_owned());
+    }
+    let mut groups = Vec::from_iter(groups);
+    groups.sort_by_key(|(_, (place, _))| *place);
+    let line =
+        |(sentence, (_, owners)): (_, (_, Vec<_>))| format!("{}: {sentence}", some_of(&owners));
+    groups.into_iter().map(line).collect()
 }
 
 fn describe_wait(coming: &ComingMove, seconds: u64) -> String {

@@ -16,7 +16,7 @@ use quorate_rules::{human_duration, printable_json, printable_lines};
 
 /// How many services that need no attention are named in a line.
 const NAMED_SERVICES: usize = 8;
-/// How many services a report about history lists.
+/// How many services get a line of their own in a report.
 pub const LISTED_SERVICES: usize = 20;
 
 /// The format of an answer.

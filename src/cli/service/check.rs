@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::sources::{self, Loaded, Previous, Source};
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_client::failure::{Exit, Failure};
-use quorate_client::output::{Output, Screen};
+use quorate_client::output::{LISTED_SERVICES, Output, Screen};
 use quorate_rules::printable_lines;
 use quorate_service_file as service_file;
 
@@ -37,6 +37,7 @@ pub(super) fn run(files: &[PathBuf], screen: &mut Screen<'_>) -> Result<Exit, Fa
     let results = sources.iter().map(|source| check(source, &mut earlier));
 
     let mut exit = Exit::Done;
+    let mut valid = 0;
     // A warning about a shared value comes with each of its services.
     let mut shown = BTreeSet::new();
     for (checked, findings) in results.chain(mistakes.iter().map(refused)) {
@@ -48,10 +49,16 @@ pub(super) fn run(files: &[PathBuf], screen: &mut Screen<'_>) -> Result<Exit, Fa
                 screen.err.write_all(printable_lines(&finding).as_bytes())?;
             }
         }
+        valid += usize::from(checked.service.is_some());
         screen.event(&checked, |checked| match &checked.service {
-            Some(service) => format!("{}: service `{service}` is valid\n", checked.file),
-            None => String::new(),
+            Some(service) if valid <= LISTED_SERVICES => {
+                format!("{}: service `{service}` is valid\n", checked.file)
+            }
+            _ => String::new(),
         })?;
+    }
+    if valid > LISTED_SERVICES && screen.format == Output::Table {
+        writeln!(screen.out, "in all, {valid} services are valid")?;
     }
     Ok(exit)
 }

@@ -60,7 +60,8 @@ async fn a_freeze_takes_several_services_or_none() {
     ask("unfreeze app shpo").await.ends(4);
     assert_eq!(frozen(), "app shop");
     ask("freeze --region eu --reason storm").await.ends(0);
-    ask("unfreeze app blog").await.ends(0);
+    let said = ask("unfreeze app blog").await.ends(0);
+    said.shows("app, blog: this ends the freeze by ada");
     assert_eq!(frozen(), "shop");
     ask("unfreeze --region us").await.ends(0);
     assert_eq!(frozen(), "");
