@@ -47,7 +47,7 @@ pub enum Exit {
     TakenBack = 12,
     /// `… apply --dry-run --exit-code`: something would change.
     Differs = 13,
-    /// A drain is in force, but traffic has not left; or a command has worked only for some of its services.
+    /// A drain is in force, but traffic has not left; or only some of several services are done.
     TrafficStays = 14,
     /// `switch … --wait`: an approval, a rule or a failed step holds the switch.
     Held = 15,
