@@ -19,6 +19,8 @@ use crate::simulation::world::records::Version;
 use crate::simulation::world::servers::Health;
 
 const STEP: u64 = 100;
+/// The longest time between two reports of a node during an outage.
+const BETWEEN_REPORTS: u64 = 1_000;
 /// A leader has logged what is due within this time.
 const STEADY_LEAD: u64 = 5_000;
 /// From one answer of a working cluster to the next, on the slowest network.
@@ -131,7 +133,11 @@ fn judge_sum(case: &Case<'_>, region: Region, stated: u64, court: &mut Court) {
     } else {
         truth.least
     };
-    let fits = least <= stated + error && stated <= truth.most + error;
+    // An outage that goes on is counted up to the last entry of the log.
+    let mut spells = outages(case, region).into_iter();
+    let goes_on = spells.any(|(_, time)| time.end >= case.now);
+    let uncounted = u64::from(goes_on) * BETWEEN_REPORTS;
+    let fits = least <= stated + error + uncounted && stated <= truth.most + error;
     court.judge("incidents/affected", verdict(fits), || {
         format!(
             "{region} has affected users for {least} to {} ms, and its incidents say {stated}",
