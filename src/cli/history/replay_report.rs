@@ -112,20 +112,16 @@ pub(super) fn describe(report: &Report, wanted: &[ServiceName]) -> String {
             listed.len()
         );
     }
-    let mut all = vec![];
-    for (column, switches) in [
+    let mut columns = vec![
         ("actual", &report.actual),
         ("recorded", &report.recorded.switches),
         ("candidate", &report.candidate.switches),
-    ] {
-        let repeats_recorded = match column {
-            "actual" => report.reproduces_recording && report.policy.is_empty(),
-            "candidate" => report.policy.is_empty(),
-            _ => false,
-        };
-        if repeats_recorded {
-            continue;
-        }
+    ];
+    if report.reproduces_recording && report.recorded.switches == report.candidate.switches {
+        columns.retain(|(column, _)| *column == "recorded");
+    }
+    let mut all = vec![];
+    for (column, switches) in columns {
         // An adoption moves no traffic, and every service has one.
         let moves = switches
             .iter()

@@ -96,7 +96,7 @@ pub struct PolicyLine {
     pub candidate: String,
 }
 
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct SwitchLine {
     pub service: String,
     /// Its epoch, which may differ between the policies.
