@@ -42,10 +42,7 @@ fn failovers_and_late_failbacks_of_many_services_are_reproduced() {
     };
     let all = listed(&[]);
     assert!(all.contains("\ns9 ") && all.contains("\ns17 "), "{all}");
-    assert!(
-        all.contains("cover all 24 services, and the lists 20"),
-        "{all}"
-    );
+    assert!(all.contains("all 24 services; below are only 20"), "{all}");
     let one = listed(&["--service", "s17"]);
     assert!(!one.contains("\ns9 ") && one.contains("\ns17 "), "{one}");
 }

@@ -107,7 +107,7 @@ pub(super) fn describe(report: &Report, wanted: &[ServiceName]) -> String {
     if listed.len() < report.timeline.len() {
         let _ = writeln!(
             text,
-            "these figures cover all {}, and the lists {}; `-o json` has all",
+            "these figures are for all {}; below are only {} of them, and `-o json` has all",
             count_services(report.timeline.len()),
             listed.len()
         );
