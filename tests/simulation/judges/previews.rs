@@ -105,7 +105,11 @@ fn judge_file(
             continue;
         };
         let change = preview.changes.iter().find(|change| {
-            change.subject == "answer" && change.record().ends_with(&format!(" {provider}"))
+            // A file with `renamed=yes` creates another record at this provider.
+            let is_own = !change.record().starts_with("copy.");
+            change.subject == "answer"
+                && is_own
+                && change.record().ends_with(&format!(" {provider}"))
         });
         let values = change.and_then(|change| change.new.as_ref()).map(|values| {
             let words = values
