@@ -129,7 +129,7 @@ pub fn issue(
     issue_into(dir, dir, identity, extra_sans, in_days(days)?)
 }
 
-/// As [`issue`], for any time and into any directory. It replaces only a certificate that [`is_replaceable`].
+/// As [`issue`], for any time and into any directory. It replaces only a certificate that `is_replaceable`.
 pub fn issue_into(
     dir: &Path,
     out: &Path,
