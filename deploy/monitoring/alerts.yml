@@ -27,8 +27,9 @@ groups:
           # The reason lies in a deploy, or in a region that people have drained. QuorateRegionDown warns if that is down.
           unless on (service) quorate_finding{kind="not-protected",planned="true"}
       - record: quorate:region_missing
+        # It stays missing for a while. Otherwise one that comes and goes would restart the waits of both alerts, and neither would page.
         expr: |
-          min by (service, region) (quorate_region_verdict and on (instance) quorate_state_age_seconds <= 30) < 0
+          min by (service, region) (min_over_time(quorate_region_verdict[5m]) and on (instance) quorate_state_age_seconds <= 30) < 0
           unless on (region) (quorate_region_drained > 0 and on (instance) quorate_state_age_seconds <= 30)
       - alert: QuorateFailoverBlocked
         # A deploy may have the application down for five minutes, while another region lives.
@@ -73,7 +74,7 @@ groups:
         for: 3m
         labels: { severity: page }
         annotations:
-          summary: "Region {{ $labels.region }} is down, so its services would not move if their active region died now"
+          summary: "Region {{ $labels.region }} is down or has just been, so its services would not move if their active region died now"
           action: "quoratectl status"
       - alert: QuorateNotProtected
         expr: quorate:service_exposed unless on (service) quorate:region_missing
