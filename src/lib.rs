@@ -18,7 +18,7 @@
 //! | programs | this one ([`node`], [`trial`], [`demo`]); [`cli`] with [`installer`], [`lease`], [`watchdog`] and [`client`] |
 //! | services | [`api`]: operations, gRPC and HTTP; [`config`]: the node file; [`inspect`]: drills; [`setup_checks`]; [`leader`]; [`history`]: evidence and replay |
 //! | adapters | [`raft`], [`probe`], [`providers`], [`actions`], [`notify`], [`aws`] |
-//! | formats | [`service_file`], [`proto`], `stored` ([`upgrade`], [`recording`]), `legacy_formats`; `base` ([`runtime`], [`settings`], [`tls`], [`dns`], [`secret`]) |
+//! | formats | [`service_file`], [`proto`] with `previews`, `stored` ([`upgrade`], [`recording`]), `legacy_formats`; `base` ([`runtime`], [`settings`], [`tls`], [`dns`], [`secret`]) |
 //! | core | [`rules`] decides, and [`telling`] words the result. Neither has I/O, a clock or randomness |
 //!
 //! **One failover in five files:**
@@ -44,11 +44,13 @@
 //! | When does a server flap, and when is traffic spread? | `rules/service/falls.rs`, `rules/placement/overload.rs` |
 //! | What does a drain do? | `rules/state/maintenance.rs`; its progress: `telling/status/drain.rs` |
 //! | When does a deploy end, and which failures are its planned work? | `rules/state/deploys.rs`, `probe/deploy.rs`; `telling/status/deploy.rs` |
-//! | How long were users affected? | `telling/incident` |
+//! | How long were users affected? | `telling/incident`; over thirteen months: `telling/incident/downtime.rs` |
 //! | Which notices become one message? | `telling/notices/grouping.rs`, `notify/audience.rs`; for a channel of some services: `telling/notices/book.rs` |
 //! | What is wrong, and how badly? | `telling/findings/kinds`: how each begins and ends; their order: `telling/findings/condition.rs` |
 //! | What comes first on the page and in `status`? | `api/summary`; what a node without a quorum says: `api/node_findings.rs` |
-//! | What do users get, and does it work? | `telling/status/users.rs` |
+//! | What do users get, until when, and must a person act? | `telling/status/answered.rs`, `users.rs` and `prospect.rs`; in words: `situation.rs` |
+//! | What does an alert say? | `telling/notices/brief.rs`, `outage_brief.rs` |
+//! | What happens behind a button of the page? | `api/page/errands.rs`, `api/operations/deeds`; who may: `api/operations/sign_in.rs` |
 //! | Which command does a finding advise? | `telling/findings/advice.rs` |
 //! | Where does the status come from? | `telling/status/service.rs` |
 //! | When is a service protected? | `telling/status/readiness.rs`; `node/record_checks` checks each node's rights, and [`setup_checks`] what a visitor would meet |
@@ -133,7 +135,7 @@
 //!
 //! # Time
 //!
-//! Wall clocks decide only maintenance windows, practice windows and the number of a new incarnation, and measure the time without a leader
+//! Wall clocks decide only maintenance windows, practice windows, the end of a sign-in and the number of a new incarnation, and measure the time without a leader
 //! in an incident and in the lag of a gate.
 //! Each command carries *log time*: milliseconds of the leader's monotonic
 //! clock, added to the log time at the start of its term. Between two terms it stands still. An opinion counts only if

@@ -13,7 +13,7 @@ use crate::standing::Standing;
 use quorate_base::tls::Identity;
 use quorate_inspect::{InspectionRequest, NodeAnswer};
 use quorate_leader::{
-    FenceOutcome, ProviderTest, ProviderTestError, ProviderTestReport, TestProgress, VerdictChange,
+    FenceOutcome, ProviderTest, ProviderTestError, ProviderTestReport, TestProgress,
 };
 use quorate_proto::errors::Violation;
 use quorate_proto::raft::EndpointChecks;
@@ -107,7 +107,15 @@ pub enum Consistency {
 ///
 /// The methods return boxes themselves. With `#[async_trait]`, the compiler would prove a whole node `Send` again for each shape of method.
 pub trait Cluster:
-    StateReader + Proposer + Membership + ProviderCatalog + Inspector + Diagnostics + Archive + 'static
+    StateReader
+    + Proposer
+    + Membership
+    + ProviderCatalog
+    + Inspector
+    + Diagnostics
+    + Archive
+    + PageHost
+    + 'static
 {
 }
 
@@ -119,6 +127,7 @@ impl<T> Cluster for T where
         + Inspector
         + Diagnostics
         + Archive
+        + PageHost
         + 'static
 {
 }
@@ -303,11 +312,6 @@ pub trait Diagnostics: Send + Sync {
         BTreeMap::new()
     }
 
-    /// The last regions that went down or came back up, as far as this process has seen it.
-    fn verdict_changes(&self) -> Vec<VerdictChange> {
-        vec![]
-    }
-
     /// Who has asked this node for a lease.
     fn lease_holders(&self) -> Option<&LeaseHolders> {
         None
@@ -326,6 +330,20 @@ pub trait Archive: Send + Sync {
 
     /// The index of the last applied entry, and the hash of the state after it. This reads the whole state.
     fn state_hash(&self) -> (u64, String);
+}
+
+/// What the status page needs beside the state.
+pub trait PageHost: Send + Sync {
+    /// Where people open the pages of the members, each address once.
+    fn page_urls(&self) -> Vec<String>;
+
+    /// Whether this certificate, in DER, is valid now, and its CA is still the cluster's.
+    fn trusts(&self, certificate: &[u8]) -> bool;
+
+    /// Has the leader run a browser's errand, and returns its outcome.
+    fn relay_to_leader(&self, _: Bytes) -> BoxFuture<'_, Result<Bytes, ClusterError>> {
+        Box::pin(async move { Err(ClusterError::OutcomeUnknown) })
+    }
 }
 
 impl dyn Cluster {

@@ -1,7 +1,7 @@
-//! The HTTP port, read-only: `/metrics`, `/livez`, `/readyz`, `/v1/verdicts`, whether a region is [active](super::activity), and the
+//! The HTTP port: `/metrics`, `/livez`, `/readyz`, `/v1/verdicts`, whether a region is [active](super::activity), and the
 //! status page. It asks for no certificate. Off loopback, only `/livez` and `/readyz` answer without TLS and a secret.
 //!
-//! The number of connections, their lifetime and the size of a request's head are limited. Bodies are not read. Slow clients cannot
+//! The number of connections, their lifetime and the size of a request's head are limited. Only the page's errands have a body. Slow clients cannot
 //! keep others out: see [`connections`](super::connections).
 
 use std::{sync::Arc, time::Duration};

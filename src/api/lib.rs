@@ -4,7 +4,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`operations`] | what people can do: preview and apply, switch, freeze, drain, approve |
+//! | [`operations`] | what people can do: preview and apply, switch, freeze, drain, approve, sign in |
 //! | [`cluster`], [`standing`], `view` | what they may ask of a node, and what its answers are worth |
 //! | [`findings`], `node_findings`, `summary` | what is wrong as this node sees it, and the headline |
 //! | `convert` | the domain as messages |

@@ -20,6 +20,7 @@ pub mod local_probes;
 mod login;
 mod member;
 mod notify;
+mod page;
 mod pki;
 mod progress;
 mod provider;
@@ -41,7 +42,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use futures::future::LocalBoxFuture;
 
 pub use quorate_client::failure::Exit;
-use quorate_client::failure::Failure;
+use quorate_client::failure::{Failure, usage};
 use quorate_client::output::{Output, Screen};
 pub use verdict::exit_code_of;
 
@@ -69,8 +70,8 @@ Planned work:
   cluster apply   Changes, upgrades and renews the nodes, from cluster.toml
 All commands:
   backup, cluster, completions, dynamodb, explain, freeze, history, lease, login, member, notify,
-  pki, provider, region, restore, rollout, server, service, status, switch, unfreeze, verdict,
-  watchdog
+  page, pki, provider, region, restore, rollout, server, service, status, switch, unfreeze,
+  verdict, watchdog
 `help COMMAND` has the options, and `help options` the connection, the output and the exit codes.
 Examples:
   quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait
@@ -100,7 +101,17 @@ struct Global {
         hide_possible_values = true,
         default_value = "table"
     )]
-    output: Output,
+    output: Format,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Format {
+    /// For people
+    Table,
+    /// For programs: one document, or one on each line of a stream
+    Json,
+    /// For spreadsheets, only from `history availability`
+    Csv,
 }
 
 #[derive(Debug, Subcommand)]
@@ -160,6 +171,9 @@ enum Command {
     /// The channels that tell people what happens
     #[command(subcommand)]
     Notify(notify::Command),
+    /// Signs a browser in to the status page, or out
+    #[command(subcommand)]
+    Page(page::Command),
     /// Lets this computer use a cluster, with an access file from `pki issue`
     Login(login::Arguments),
     /// The certificate authority, and certificates for nodes and people
@@ -232,7 +246,11 @@ async fn parse_and_run(
         }
     };
 
-    let mut screen = Screen::new(cli.global.output, out, err);
+    let output = match cli.global.output {
+        Format::Json => Output::Json,
+        Format::Table | Format::Csv => Output::Table,
+    };
+    let mut screen = Screen::new(output, out, err);
     let connection = cli.global.connection.clone();
     let may_warn = cli.command.warns_of_certificate();
     let ended = Box::pin(cli.run(&mut screen))
@@ -265,9 +283,13 @@ impl Command {
 impl Cli {
     async fn run(self, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
         let Self {
-            global: Global { connection, .. },
+            global: Global { connection, output },
             command,
         } = self;
+        let is_csv = output == Format::Csv;
+        if is_csv && !matches!(command, Command::History(history::Command::Availability(_))) {
+            return Err(usage("only `history availability` has CSV").hint("use `-o json`"));
+        }
         // A command opens its session itself, because some of them work without a cluster.
         match command {
             Command::Status { exit_code } => {
@@ -305,6 +327,7 @@ impl Cli {
                 Box::pin(member::run(command, &connection.session()?, screen)).await
             }
             Command::Notify(command) => notify::run(command, &connection.session()?, screen).await,
+            Command::Page(command) => page::run(command, &connection.session()?, screen).await,
             Command::Login(arguments) => Box::pin(login::run(arguments, &connection, screen)).await,
             Command::Pki(command) => pki::run(command, connection, screen).await,
             Command::Backup(arguments) if arguments.check => backup::check_file(&arguments, screen),
@@ -312,7 +335,7 @@ impl Cli {
                 backup::backup(arguments, &connection.session()?, screen).await
             }
             Command::Restore(arguments) => backup::restore(arguments, screen).await,
-            Command::History(command) => history::run(command, connection, screen).await,
+            Command::History(command) => history::run(command, is_csv, connection, screen).await,
             Command::Completions { shell } => {
                 // clap panics when a script cannot be written, so it writes to memory.
                 let mut script = vec![];

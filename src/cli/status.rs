@@ -73,11 +73,17 @@ fn describe(status: &GetStatusResponse) -> String {
     } else {
         ""
     };
-    let mut lines = vec![
-        format!("{alarm}{}", status.sentence),
-        String::new(),
-        describe_nodes(status),
-    ];
+    let mut lines = vec![format!("{alarm}{}", status.sentence)];
+    // The sentence says all of a calm cluster.
+    if status.severity != Severity::Calm.word() && !status.users.is_empty() {
+        let answer = [
+            Some(&status.users),
+            status.outlook.as_ref(),
+            Some(&status.next_step),
+        ];
+        lines.push(join(answer.into_iter().flatten(), " "));
+    }
+    lines.extend([String::new(), describe_nodes(status)]);
     let of_cluster = findings::unexplained(&status.findings, &[]);
     lines.extend(abridge(
         of_cluster.into_iter().map(findings::describe),
@@ -169,7 +175,12 @@ fn groups(status: &GetStatusResponse) -> Vec<Vec<Entry<'_>>> {
             .map(|finding| (&finding.kind, &finding.subject))
             .collect();
         let place = places
-            .entry((&summary.condition, &summary.active_regions, kinds))
+            .entry((
+                &summary.condition,
+                &summary.active_regions,
+                &summary.answered_regions,
+                kinds,
+            ))
             .or_insert_with(|| {
                 groups.push(vec![]);
                 groups.len() - 1
@@ -184,6 +195,7 @@ fn describe_group(group: &[Entry<'_>], has_quorum: bool) -> Vec<String> {
         service,
         condition,
         active_regions,
+        answered_regions,
         findings: all,
     } = group[0].summary;
     let mut names = join(
@@ -196,8 +208,18 @@ fn describe_group(group: &[Entry<'_>], has_quorum: bool) -> Vec<String> {
     if group.len() > NAMED_SERVICES {
         names += &format!(" and {} more", group.len() - NAMED_SERVICES);
     }
+    let is_behind = !answered_regions.is_empty()
+        && !active_regions
+            .iter()
+            .all(|it| answered_regions.contains(it));
     let place = match active_regions.join(" + ").as_str() {
         "" => String::new(),
+        regions if has_quorum && is_behind => {
+            format!(
+                ", decided for {regions}, DNS answers {}",
+                answered_regions.join(" + ")
+            )
+        }
         regions if has_quorum => format!(", active in {regions}"),
         regions => format!(", last known in {regions}"),
     };

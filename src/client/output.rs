@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use clap::ValueEnum;
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
@@ -12,15 +11,13 @@ use super::consequences;
 use super::failure::{Exit, Failure};
 use quorate_proto::v1::Consequences;
 pub use quorate_rules::printable;
-use quorate_rules::{human_duration, printable_json, printable_lines};
+use quorate_rules::{human_duration, name_some, printable_json, printable_lines};
 
-/// How many services that need no attention are named in a line.
-const NAMED_SERVICES: usize = 8;
 /// How many services get a line of their own in a report.
 pub const LISTED_SERVICES: usize = 20;
 
 /// The format of an answer.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Output {
     /// For people
     #[default]
@@ -226,12 +223,7 @@ pub fn ms(ms: u64) -> String {
 
 /// The first few names, and how many follow.
 pub fn some_of(services: &[String]) -> String {
-    match services.split_at_checked(NAMED_SERVICES) {
-        Some((named, others)) if !others.is_empty() => {
-            format!("{} and {} more", named.join(", "), others.len())
-        }
-        _ => services.join(", "),
-    }
+    name_some(services, quorate_previews::NAMED_SERVICES)
 }
 
 pub fn count_services(services: usize) -> String {

@@ -37,7 +37,8 @@ impl HttpAccess {
 
     /// What refuses everybody at this address. Neither is an error: the port may be for the page alone, or for programs alone.
     pub(super) fn warnings(&self, address: Option<SocketAddr>) -> impl Iterator<Item = Warning> {
-        let password = self.password.is_none().then_some(PASSWORD);
+        // With TLS, people who have signed in need no password.
+        let password = (self.password.is_none() && self.tls.is_none()).then_some(PASSWORD);
         let page = self.why_closed(address, "the status page refuses", password);
         let messages = [self.why_routes_are_closed(address), page];
         messages.into_iter().flatten().map(|message| Warning {

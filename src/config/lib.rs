@@ -8,6 +8,7 @@ mod dynamodb;
 mod email;
 mod http_access;
 mod notify;
+mod page_url;
 mod provider;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 pub use dynamodb::DynamodbSection;
 pub use http_access::{HttpAccess, HttpTls};
+pub use page_url::PageUrl;
 
 use quorate_actions::Definitions;
 use quorate_base::problem::Segment;
@@ -80,6 +82,8 @@ pub struct NodeSection {
     pub http: Option<SocketAddr>,
     /// Whether that port speaks HTTPS.
     pub has_https: bool,
+    /// Where people open the status page; `None` if they cannot.
+    pub page_url: Option<PageUrl>,
     /// Where the health checks of DNS providers ask about services without records (HTTP); `None` when off.
     pub public_http: Option<SocketAddr>,
     /// Whether `/metrics` has the durations of the probes.
@@ -335,6 +339,7 @@ fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
 /// | `http_certificate`, `http_key` | path | none | PEM files. With both, the HTTP port speaks only HTTPS |
 /// | `http_token_file`, `http_token_env` | secret | none | bearer tokens, one per line. Each has 16 or more ASCII characters, and no space |
 /// | `http_password_file`, `http_password_env` | secret | none | the password of the status page, of 12 or more characters |
+/// | `page_url` | URL | the address of `http` | where alerts and sign-in links [lead](phone.md). `{site}` and `{host}` stand for each node's own |
 /// | `probe_metrics` | `true` or `false` | `true` | whether `/metrics` has [the durations of the probes](monitoring.md#prometheus) |
 /// | `public_http` | `ADDRESS:PORT` or `"off"` | `"off"` | the [public port](http.md#the-public-port) |
 fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
@@ -379,6 +384,14 @@ fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
     ];
     refuse_shared_ports(table, &ports);
     let has_probe_metrics = table.boolean("probe_metrics").unwrap_or(true);
+    let has_https = http_access::has_certificate(table);
+    let page_url = match table.get("page_url") {
+        Some(value) => value.read(str::parse),
+        None => http
+            .flatten()
+            .zip(advertise.as_ref())
+            .and_then(|(port, own)| PageUrl::of_port(port, has_https, &own.host)),
+    };
     Some(NodeSection {
         cluster: cluster?,
         id: id?,
@@ -387,7 +400,8 @@ fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
         listen: listen?,
         advertise: advertise?,
         http: http?,
-        has_https: http_access::has_certificate(table),
+        has_https,
+        page_url,
         public_http: public_http?,
         has_probe_metrics,
     })

@@ -261,7 +261,7 @@ pub(super) fn warning(turn: &Turn) -> Option<String> {
             "whatever else"
         };
         Some(format!(
-            "{who} uses the HTTP port, such as Prometheus, now needs HTTPS with the cluster's CA, and the token. The status page needs `http_password_file`"
+            "{who} uses the HTTP port, such as Prometheus, now needs HTTPS with the cluster's CA, and the token. The status page needs a sign-in or `http_password_file`"
         ))
     } else if was_open && replaces_token(turn) {
         Some(

@@ -2,8 +2,7 @@
 
 use tracing::{info, warn};
 
-use quorate_base::runtime::WallClock;
-use quorate_rules::{LogTime, RegionName, Rule, ServiceName, Services, Tally, millis};
+use quorate_rules::{RegionName, Rule, ServiceName, Services, Tally};
 use quorate_telling::{ClusterState, failover_status};
 
 /// The verdicts when the state was last read.
@@ -23,17 +22,13 @@ pub struct VerdictChange {
     pub region: RegionName,
     /// Whether it went down.
     pub is_down: bool,
-    /// When, in log time.
-    pub at: LogTime,
-    /// The time of day at this node, in ms since 1970.
-    pub wall: u64,
 }
 
 impl VerdictLog {
     /// Reads the state; returns what changed since the last call.
     pub fn update(&mut self, state: &ClusterState) -> Vec<VerdictChange> {
         let before = std::mem::replace(&mut self.seen, state.services().clone());
-        let (mut changes, wall) = (vec![], millis(WallClock::default().now()));
+        let mut changes = vec![];
         for name in self.seen.changed_since(&before) {
             let Some(service) = self.seen.get(&name) else {
                 continue;
@@ -49,8 +44,6 @@ impl VerdictLog {
                         service: name.clone(),
                         region: region.clone(),
                         is_down,
-                        at: current.decided.map(|it| it.since).unwrap_or_default(),
-                        wall,
                     });
                 }
             }

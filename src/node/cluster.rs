@@ -1,7 +1,7 @@
 //! The cluster as the public API sees it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,7 +21,7 @@ use quorate_api::standing::Standing;
 use quorate_base::runtime::WallClock;
 use quorate_inspect::allowance::is_unmetered;
 use quorate_inspect::{InspectionRequest, NodeAnswer};
-use quorate_leader::{FenceOutcome, ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
+use quorate_leader::{FenceOutcome, ProviderTest, ProviderTestReport, TestProgress};
 use quorate_proto::raft::EndpointChecks;
 use quorate_proto::v1;
 use quorate_proto::v1::ReadInfo;
@@ -380,15 +380,6 @@ impl Diagnostics for Node {
         tracker
             .recent_checks()
             .filter_map(|(id, checks)| Some((id, checks.back()?.passed)))
-            .collect()
-    }
-
-    fn verdict_changes(&self) -> Vec<VerdictChange> {
-        self.verdict_changes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .iter()
-            .cloned()
             .collect()
     }
 

@@ -4,7 +4,7 @@
 //! with a few services does not wait at all.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -12,13 +12,11 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use super::{Node, update};
-use quorate_leader::{Reminders, VerdictChange, VerdictLog};
+use quorate_leader::{Reminders, VerdictLog};
 use quorate_probe::Phase;
 use quorate_rules::{Catalogue, EndpointId, LogTime, NodeId};
 use quorate_telling::ClusterState;
 
-/// How many changes of verdicts are kept for the status page.
-const VERDICT_CHANGES: usize = 50;
 /// After so many lines in the log, other tasks get a turn.
 const LINES_AT_ONCE: usize = 16;
 /// How often the node looks for weekly reminders.
@@ -82,7 +80,7 @@ impl Node {
         }
     }
 
-    /// Keeps the last changes of verdicts. The leader also logs them, and the reminders.
+    /// Follows the changes of verdicts. The leader logs them, and the reminders.
     pub(super) async fn follow_verdicts(self: Arc<Self>) {
         let (mut verdict_log, mut reminders) = (VerdictLog::default(), Reminders::default());
         let mut reminded_at = LogTime::default();
@@ -91,7 +89,6 @@ impl Node {
         while applied.changed().await.is_ok() {
             let state = self.raft.with_machine(ClusterState::clone);
             let changes = verdict_log.update(&state);
-            self.keep_verdict_changes(&changes);
             let mut due = vec![];
             if state.log_time().since(reminded_at) >= REMINDER_INTERVAL {
                 reminded_at = state.log_time();
@@ -111,19 +108,6 @@ impl Node {
             }
             drop(state);
             self.rest(USUAL_STEP).await;
-        }
-    }
-
-    fn keep_verdict_changes(&self, changes: &[VerdictChange]) {
-        let mut kept = self
-            .verdict_changes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        for change in changes {
-            if kept.len() == VERDICT_CHANGES {
-                kept.pop_front();
-            }
-            kept.push_back(change.clone());
         }
     }
 

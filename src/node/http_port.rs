@@ -50,7 +50,7 @@ impl HttpPort {
             address,
             access,
             security: watch::Sender::new(security),
-            page: watch::Sender::new(page::Access::Closed),
+            page: watch::Sender::new(page::Access::Unencrypted),
         };
         protection.protect_page();
         Ok(Self {

@@ -12,7 +12,7 @@ use quorate_api::cluster::Membership;
 use quorate_api::findings;
 use quorate_base::runtime::WallClock;
 use quorate_notify::{Channel, Message};
-use quorate_rules::{Site, millis};
+use quorate_rules::{Brief, NodeId, Priority, Site, millis};
 use quorate_telling::FindingKind;
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -117,8 +117,24 @@ impl Node {
             topic: "not-protected",
             finding: Some(FindingKind::NO_LEADER.word().to_owned()),
             text: format!("{users}node {id} ({site}) {what}"),
+            brief: Some(isolation_brief(id, site, is_over.then_some(what))),
             at_ms: millis(WallClock::default().now()),
             ..Message::default()
         }
     }
+}
+
+/// The node cannot tell whether it is cut off, or the others are gone.
+fn isolation_brief(id: NodeId, site: &Site, end: Option<&str>) -> Brief {
+    if let Some(end) = end {
+        let title = format!("Node {id} ({site}) {end}");
+        return Brief::new(title, ["Nothing to do.".to_owned()], Priority::Good);
+    }
+    let lines = [
+        "DNS stays as it is. This node cannot tell what users get.",
+        "Unless the other nodes go on without it, nothing can fail over.",
+        "Act now: check the nodes, and the network between them.",
+    ];
+    let title = format!("Node {id} ({site}) has had no leader for a minute");
+    Brief::new(title, lines.map(str::to_owned), Priority::Act)
 }

@@ -27,6 +27,7 @@ mod log;
 mod member_health;
 mod news_pace;
 mod notices;
+mod page;
 mod peers;
 mod record_checks;
 mod reload;
@@ -40,12 +41,12 @@ mod table_checks;
 pub mod upgrade_check;
 mod version;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -73,7 +74,7 @@ use quorate_base::runtime::{self, Listener, WallClock};
 use quorate_base::tls::{Identity, PeerTls, TlsError};
 use quorate_config::Config;
 use quorate_inspect::{self as inspect, actions::ActionChecker};
-use quorate_leader::{Actions, Leader, LeaderContext, Nameservers, TermClocks, VerdictChange};
+use quorate_leader::{Actions, Leader, LeaderContext, Nameservers, TermClocks};
 use quorate_probe::{self as probe, Control, Phase, Prober};
 use quorate_providers::Providers;
 use quorate_providers::config::{BuildError, build};
@@ -157,8 +158,9 @@ pub struct Node {
     /// Which peers answer and can store.
     reachable_peers: watch::Receiver<BTreeMap<NodeId, bool>>,
     history: Option<Arc<Recorder>>,
-    /// The last changes of verdicts that this process has seen, oldest first.
-    verdict_changes: Mutex<VecDeque<VerdictChange>>,
+    page_url: Option<quorate_config::PageUrl>,
+    /// For the operations that peers ask for.
+    this: Weak<Self>,
     lease_holders: LeaseHolders,
     inspect_context: inspect::InspectContext,
     inspections: Semaphore,
@@ -342,6 +344,10 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     };
     prober.tracker().set_heartbeat(config.dynamodb.heartbeat);
     let channels = Arc::new(config.channels);
+    for channel in channels.iter() {
+        let name = quorate_rules::digest(channel.name.as_bytes());
+        channel.keep_backlog_in(config.node.data.join("mail").join(name));
+    }
     let of_file = Arc::new(FileActions {
         cluster: config.node.cluster.clone(),
         at_start: config.actions,
@@ -351,7 +357,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     let actions = deps.actions.unwrap_or(of_file);
     actions::lend_to_probes(actions.clone(), &probe_client);
     let (leader_sender, local_leader) = watch::channel(None);
-    let node = Arc::new(Node {
+    let node = Arc::new_cyclic(|this| Node {
         prober,
         local_leader,
         last_applied: watch::channel(None).0,
@@ -359,7 +365,8 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         fences: watch::Sender::default(),
         reachable_peers,
         history: history.clone(),
-        verdict_changes: Mutex::default(),
+        page_url: config.node.page_url.clone(),
+        this: this.clone(),
         lease_holders: LeaseHolders::default(),
         inspect_context: inspect::InspectContext {
             node: config.node.id,

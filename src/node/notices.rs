@@ -127,7 +127,7 @@ impl Node {
         mut since: Since,
         leading_for: Duration,
     ) -> Comparison {
-        let news = state.news_with(own);
+        let news = state.news_with(own.clone());
         let open: BTreeSet<&Topic> = state.notices().open().collect();
         since.retain(|topic, _| news.contains_key(topic) || state.keeps_notice_delay(topic));
         let mut changes = vec![];
@@ -143,17 +143,23 @@ impl Node {
             }
             if let Some(text) = self.end_of(state, topic) {
                 let topic = topic.clone();
-                changes.push(NoticeChange::Ends { topic, text });
+                changes.push(NoticeChange::Ends {
+                    topic,
+                    text,
+                    brief: None,
+                });
             }
         }
 
         let mut due = BTreeMap::new();
         let mut waiting = vec![];
         for (topic, text) in news {
-            let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
-            if open.contains(&topic) && !state.notices().is_inherited(&topic) {
+            if state.is_announced(&topic) {
+                // Another cause has a delay of its own.
+                since.remove(&topic);
                 continue;
             }
+            let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
             if state.is_notice_due(&topic, began.elapsed()) {
                 due.insert(topic, text);
             } else {
@@ -161,6 +167,7 @@ impl Node {
             }
         }
         changes.extend(state.begin_notices(due, &waiting));
+        state.add_briefs(&mut changes, &own);
         if state.version().number.summarises_by_channel() {
             self.name_channels(&mut changes);
         }
@@ -210,7 +217,7 @@ impl Node {
             while length < ENTRY_LENGTH
                 && let Some(change) = changes.next()
             {
-                length += NOTICE_OVERHEAD + change.text().len();
+                length += NOTICE_OVERHEAD + change.length();
                 entry.push(change);
             }
             if entry.is_empty() {

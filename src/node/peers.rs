@@ -266,6 +266,14 @@ impl PeerHandler for Node {
         })
     }
 
+    fn run_errand(&self, errand: Bytes) -> BoxFuture<'_, Result<Bytes, Status>> {
+        Box::pin(async move {
+            let node = self.this.upgrade().ok_or_else(not_leading)?;
+            let outcome = quorate_api::page::run_relayed_errand(node, &errand).await;
+            outcome.ok_or_else(|| Status::invalid_argument("this is no errand"))
+        })
+    }
+
     fn recent_checks(&self) -> Vec<pb::EndpointChecks> {
         let tracker = self.prober.tracker();
         let check = |check: &RecentCheck| pb::Check {

@@ -347,12 +347,13 @@ impl Node {
         channel: &Channel,
         is_log_slow: bool,
     ) -> Vec<(u64, Message)> {
+        let page = self.page_url_of(self.raft.id());
         let mut queue = vec![];
         for notice in state.notices().pending(&channel.name) {
             let Some(message) = channel.message_in(self.raft.cluster(), state, notice) else {
                 continue;
             };
-            queue.push((notice.index, message));
+            queue.push((notice.index, message.linked_to(page.as_deref())));
             let limit = if is_log_slow || notice.audience == Audience::Programs {
                 RUN_LIMIT
             } else {
@@ -390,6 +391,7 @@ impl Node {
 
     /// Sends a message that is not in the log, once.
     pub(super) async fn send(&self, channel: &Channel, message: Message) -> Result<(), SendError> {
+        let message = message.linked_to(self.page_url_of(self.raft.id()).as_deref());
         let sent = channel.send(self.raft.cluster(), &[message]).await;
         let result = if sent.is_ok() { "delivered" } else { "failed" };
         notifications(channel, result).increment(1);

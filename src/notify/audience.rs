@@ -1,7 +1,7 @@
 //! Which notices a channel gets, and as what message.
 
 use super::{Channel, Message, Target, is_chosen};
-use quorate_rules::{ClusterId, Occasion, Topic};
+use quorate_rules::{ClusterId, Occasion, Priority, Topic};
 use quorate_telling::{Audience, ClusterState, Notice, NoticeTopic, Summary, TopicMeaning};
 
 impl Channel {
@@ -103,7 +103,14 @@ impl Channel {
             Audience::People(_) if notice.key.is_some() && self.sleeps_through(&notice.topic) => {
                 return None;
             }
-            Audience::People(summary) => self.about_summary(summary)?,
+            _ if self.has_heard(notice) => return None,
+            Audience::People(summary) => Message {
+                service: notice
+                    .brief
+                    .as_ref()
+                    .and_then(|it| Some(it.service.as_ref()?.to_string())),
+                ..self.about_summary(summary)?
+            },
             Audience::All | Audience::Programs => self.about_notice(notice)?,
         };
         Some(Message {
@@ -113,8 +120,21 @@ impl Channel {
             text: notice.text.clone(),
             at_ms: notice.wall,
             is_planned: notice.topic.is_planned(),
+            brief: notice.brief.as_deref().cloned(),
             ..about
         })
+    }
+
+    /// Whether the alerts of an outage say all that this channel needs. A pager rings again for an alarm, but not for good news.
+    fn has_heard(&self, notice: &Notice) -> bool {
+        let Some(brief) = notice.brief.as_ref().filter(|_| self.lists("region-down")) else {
+            return false;
+        };
+        if self.is_pager() {
+            brief.priority == Priority::Good && notice.ends.is_none()
+        } else {
+            brief.is_repetition && !self.is_for_programs()
+        }
     }
 
     fn about_notice(&self, notice: &Notice) -> Option<Message> {

@@ -8,18 +8,21 @@
 //! | `message`, `audience`, `services` | a message, and which channel gets it |
 //! | `target`, `text` | the types of channels, and the text that each can take |
 //! | `queue`, `post` | what is sent next, and one attempt |
-//! | `email`, `pagerduty` | what only these types need |
+//! | `email`, `pagerduty`, `slack`, `ntfy` | what only these types need |
 
 mod audience;
 mod email;
 mod message;
+mod ntfy;
 mod pagerduty;
 mod post;
 mod queue;
 mod services;
+mod slack;
 mod target;
 mod text;
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{collections::BTreeSet, time::Duration};
 
@@ -91,7 +94,17 @@ impl Channel {
     /// Takes over the secrets and settings of another channel.
     pub fn replace(&self, new: &Self) {
         let new = new.config();
+        if let (Target::Email(old), Target::Email(new)) = (&self.config().target, &new.target) {
+            new.keep_backlog_beside(old);
+        }
         *self.config.lock().unwrap_or_else(PoisonError::into_inner) = new;
+    }
+
+    /// Keeps what it has not delivered to everybody in this directory, and sends what an earlier process has left there.
+    pub fn keep_backlog_in(&self, directory: PathBuf) {
+        if let Target::Email(mailer) = &self.config().target {
+            mailer.keep_backlog_in(directory);
+        }
     }
 
     fn config(&self) -> Arc<ChannelConfig> {
@@ -119,11 +132,10 @@ impl Channel {
         matches!(self.config().target, Target::Heartbeat(_))
     }
 
-    /// The most messages in a batch. People get several messages as one; programs get each separately. So does
-    /// e-mail, where each event has its thread.
+    /// The most messages in a batch. A chat gets several messages as one post. The others have one title and one priority for each.
     pub fn batch_size(&self) -> usize {
         match self.config().target {
-            Target::Slack(_) | Target::Ntfy { .. } | Target::Exec { .. } => JOINED_LIMIT,
+            Target::Slack(_) | Target::Exec { .. } => JOINED_LIMIT,
             _ => 1,
         }
     }

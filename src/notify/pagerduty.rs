@@ -3,20 +3,18 @@
 use serde_json::json;
 
 use super::Message;
-use super::text::shorten;
 use quorate_base::secret::Secret;
-use quorate_rules::ClusterId;
+use quorate_rules::{ClusterId, Priority};
 use quorate_telling::{NoticeTopic, Urgency};
-
-/// The longest summary of an alert of `PagerDuty`, in bytes.
-const SUMMARY_LIMIT: usize = 1_024;
 
 pub(super) fn event(
     routing_key: &Secret,
     cluster: &ClusterId,
     message: &Message,
 ) -> serde_json::Value {
+    let alert = message.alert(cluster);
     let severity = match NoticeTopic::named(message.topic).map(|topic| topic.urgency) {
+        _ if alert.priority == Priority::Act => "critical",
         Some(Urgency::Critical) => "critical",
         Some(Urgency::Error) => "error",
         // A test has no topic of its own.
@@ -27,15 +25,20 @@ pub(super) fn event(
         "event_action": if message.is_over { "resolve" } else { "trigger" },
         "dedup_key": message.subject,
         "payload": {
-            "summary": shorten(&message.text, SUMMARY_LIMIT),
+            "summary": alert.title,
             "source": format!("quorate {cluster}"),
             "severity": severity,
             "component": message.service,
             "class": message.topic,
+            "custom_details": {
+                "alert": alert.lines.join("\n"),
+                "finding": message.finding,
+                "text": message.text,
+            },
         },
     });
-    if message.text.len() > SUMMARY_LIMIT {
-        event["payload"]["custom_details"] = json!({ "text": message.text });
+    if let Some(link) = &message.link {
+        event["links"] = json!([{ "href": link, "text": "Open the status page" }]);
     }
     event
 }

@@ -3,7 +3,7 @@
 use reqwest::RequestBuilder;
 use serde_json::json;
 
-use super::{Channel, Message, SendError, TIMEOUT, Target, pagerduty};
+use super::{Channel, Message, SendError, TIMEOUT, Target, ntfy, pagerduty, slack};
 use quorate_base::secret::Secret;
 use quorate_base::{http, process, signature};
 use quorate_rules::{ClusterId, NodeId, excerpt, printable};
@@ -59,11 +59,14 @@ impl Channel {
                 is_over: false,
                 ..end.clone()
             };
-            self.post(&config.target, cluster, &[beginning], String::new())
+            self.post(&config.target, cluster, &[beginning], String::new(), true)
                 .await?;
         }
-        for text in config.target.posts(cluster, messages) {
-            self.post(&config.target, cluster, messages, text).await?;
+        let posts = config.target.posts(cluster, messages);
+        let is_whole = posts.len() == 1;
+        for text in posts {
+            self.post(&config.target, cluster, messages, text, is_whole)
+                .await?;
         }
         Ok(())
     }
@@ -74,6 +77,7 @@ impl Channel {
         cluster: &ClusterId,
         messages: &[Message],
         text: String,
+        is_whole: bool,
     ) -> Result<(), SendError> {
         let Some(first) = messages.first() else {
             return Ok(());
@@ -86,7 +90,7 @@ impl Channel {
             Target::Slack(url) => self
                 .http
                 .post(url.0.expose())
-                .json(&json!({ "text": text })),
+                .json(&slack::post(cluster, messages, text, is_whole)),
             Target::PagerDuty {
                 routing_key,
                 base_url,
@@ -97,21 +101,9 @@ impl Channel {
                     .json(&event)
             }
             Target::Ntfy { url, token } => {
-                let request = self
-                    .http
-                    .post(url.0.expose())
-                    .header("Title", format!("Quorate {cluster}"));
-                let priority = if messages
-                    .iter()
-                    .all(|message| message.is_over || message.is_planned)
-                {
-                    "default"
-                } else {
-                    "high"
-                };
+                let request = ntfy::with_headers(self.http.post(url.0.expose()), cluster, first);
                 authorise(request, token.as_ref())
                     .map_err(SendError::Unavailable)?
-                    .header("Priority", priority)
                     .body(text)
             }
             Target::Email(mailer) => return mailer.send(cluster, first).await,
@@ -130,7 +122,7 @@ impl Channel {
             Target::Exec {
                 program, arguments, ..
             } => {
-                let input = format!("[{cluster}] {text}\n");
+                let input = format!("{text}\n");
                 let run = process::run(program, arguments, TIMEOUT, &input);
                 let ended = process::with_purpose(process::Purpose::Alert, run).await;
                 let ended = ended.map_err(|error| SendError::Unavailable(error.to_string()))?;
@@ -157,6 +149,8 @@ fn refusal(target: &Target, status: u16, body: &[u8]) -> SendError {
     let why = format!("it answered {status}: {}", excerpt(&body));
     match status {
         408 | 429 | 502.. => SendError::Unavailable(why),
+        // The Events API v2 asks for a retry after any error of its own.
+        500.. if matches!(target, Target::PagerDuty { .. }) => SendError::Unavailable(why),
         _ => SendError::Refused(why),
     }
 }

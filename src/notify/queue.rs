@@ -80,6 +80,7 @@ impl Message {
                 "a notice `{}` {event}{about}, and this channel refused it: see `quoratectl verdict list`",
                 self.topic
             ),
+            brief: None,
             ..self.clone()
         }
     }

@@ -6,7 +6,7 @@ use super::text::{pack, shorten, without_any_markup, without_markup};
 use super::{Mailer, Message};
 use quorate_base::http::{BaseUrl, BaseUrlError};
 use quorate_base::secret::Secret;
-use quorate_rules::ClusterId;
+use quorate_rules::{ClusterId, printable};
 
 /// The longest post to a chat, in bytes. It is Discord's limit, the lowest among the chats.
 const CHAT_LIMIT: usize = 2_000;
@@ -56,23 +56,32 @@ pub enum Target {
 impl Target {
     /// The texts that carry these messages, each within the limit.
     pub(super) fn posts(&self, cluster: &ClusterId, messages: &[Message]) -> Vec<String> {
-        let lines = messages.iter().map(ToString::to_string);
+        let text = |message: &Message| shorten(&message.alert(cluster).text(), LINE_LIMIT);
+        let with_link = |text: String, message: &Message| match &message.link {
+            Some(link) => format!("{text}\n{link}"),
+            None => text,
+        };
+        let messages = messages.iter();
         match self {
-            Self::Slack(_) => {
-                let prefix = format!("[{cluster}] ");
-                let lines = lines.map(|line| without_markup(&shorten(&line, LINE_LIMIT)));
-                let posts = pack(lines, CHAT_LIMIT - prefix.len());
-                posts.iter().map(|post| format!("{prefix}{post}")).collect()
+            Self::Slack(_) => pack(messages.map(|it| without_markup(&text(it))), CHAT_LIMIT),
+            Self::Ntfy { .. } => {
+                let body = |message: &Message| match &message.alert(cluster).lines[..] {
+                    [] => text(message),
+                    lines => shorten(&lines.join("\n"), NTFY_LIMIT),
+                };
+                messages.map(body).collect()
             }
-            Self::Ntfy { .. } => pack(lines.map(|line| shorten(&line, LINE_LIMIT)), NTFY_LIMIT),
+            // One call of the program has time for only a few posts.
             Self::Exec {
                 is_for_chat: true, ..
-            } => {
-                // One call of the program has time for only a few posts.
-                let lines = lines.map(|line| without_any_markup(&shorten(&line, LINE_LIMIT)));
-                pack(lines, CHAT_LIMIT - format!("[{cluster}] ").len())
-            }
-            _ => pack(lines, usize::MAX),
+            } => pack(
+                messages.map(|it| with_link(without_any_markup(&text(it)), it)),
+                CHAT_LIMIT,
+            ),
+            _ => pack(
+                messages.map(|it| with_link(it.alert(cluster).text(), it) + &details(it)),
+                usize::MAX,
+            ),
         }
     }
 
@@ -91,6 +100,13 @@ impl Target {
             .filter(|part| part.len() >= SHORTEST_SECRET)
             .fold(answer.to_owned(), |answer, part| answer.replace(part, "…"))
     }
+}
+
+/// The full text, for a reader who has room for it.
+pub(super) fn details(message: &Message) -> String {
+    let text = message.brief.as_ref().map(|_| printable(&message.text));
+    text.map(|text| format!("\nDetails: {text}"))
+        .unwrap_or_default()
 }
 
 /// A URL that is a credential itself.

@@ -216,6 +216,19 @@ impl Peers {
         Ok(self.answer(to, deadline, call).await?.up_to)
     }
 
+    /// Has the leader do what a browser has asked for.
+    pub async fn relay_errand(
+        &self,
+        to: NodeId,
+        member: &Member,
+        errand: Bytes,
+        deadline: Duration,
+    ) -> Result<Bytes, Status> {
+        let mut client = self.client(to, member)?;
+        let call = client.relay_errand(Request::new(pb::RelayErrandRequest { errand }));
+        Ok(self.answer(to, deadline, call).await?.outcome)
+    }
+
     /// A client on the connection to this node. A new one is opened after its address or this node's certificate has changed.
     pub(crate) fn client(&self, id: NodeId, member: &Member) -> Result<PeerStub, Status> {
         let address = self.address_of(id, member);

@@ -66,6 +66,10 @@ pub trait PeerHandler: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<u64, Status>> {
         Box::pin(async move { Err(Status::unimplemented("this node has no channels")) })
     }
+    /// Does what a browser has asked another node's page for.
+    fn run_errand(&self, _: Bytes) -> BoxFuture<'_, Result<Bytes, Status>> {
+        Box::pin(async move { Err(Status::unimplemented("this node has no page")) })
+    }
 }
 
 /// The gRPC service.
@@ -395,6 +399,15 @@ impl PeerService for PeerServer {
             .send_notices(caller, request.into_inner())
             .await?;
         Ok(Response::new(pb::SendNoticesResponse { up_to }))
+    }
+
+    async fn relay_errand(
+        &self,
+        request: Request<pb::RelayErrandRequest>,
+    ) -> Reply<pb::RelayErrandResponse> {
+        self.member(&request)?;
+        let outcome = self.handler.run_errand(request.into_inner().errand).await?;
+        Ok(Response::new(pb::RelayErrandResponse { outcome }))
     }
 
     async fn get_recent_checks(

@@ -87,12 +87,14 @@ pub use self::health::votes::{ProbeRun, SiteVote};
 pub use self::log::audit::{
     AUDIT_LIMIT, Actor, Audit, AuditAction, AuditEntry, AuditOutcome, MembershipChange,
 };
+pub use self::log::brief::{Brief, Priority};
 pub use self::log::command::{Action, Command, Position, Response};
 pub use self::log::deploy::{Deploy, DeployId, DeployStage};
 pub use self::log::holds::{Deadline, Drain, DrainClaim, Freeze};
 pub use self::log::notice::{GroupKind, NoticeChange, Occasion, Topic};
 pub use self::log::refusal::Refusal;
 pub use self::log::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
+pub use self::log::sign_in::{LINK_LIFETIME, SIGN_IN_LIFETIME, SignIn, SignInChange, SignIns};
 pub use self::model::action::{ActionAnswer, ActionCall, RuleOutcome};
 pub use self::model::bounds::{Bounds, Number};
 pub use self::model::effect::{AnswerChange, Effect};
@@ -120,7 +122,7 @@ pub use self::model::stamp::Stamp;
 pub use self::model::step::{Gate, InOutage, Promotion, Step, StepPhase, Work};
 pub use self::model::text::{
     abbreviate, changed_lines, clip, clock_difference, earliest, excerpt, file_duration,
-    human_duration, innermost, is_host_and_port, join,
+    human_duration, innermost, is_host_and_port, join, name_all, name_some,
 };
 pub use self::model::tolerance::{Recent, Tolerance, WINDOWS};
 pub use self::model::version::{ClusterVersion, RulesVersion, UnknownVersion, Version};

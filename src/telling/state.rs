@@ -96,8 +96,7 @@ impl ClusterState {
         action: AuditAction,
     ) {
         if self.version().number.has_keyed_notices() {
-            let nodes = self.voters().keys().copied().collect();
-            self.notices.restore(stamp.at, nodes);
+            self.notices.restore(stamp.at, &self.rules);
         }
         self.rules.restore(incarnation, stamp, by, action);
     }

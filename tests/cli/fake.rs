@@ -577,6 +577,16 @@ impl Diagnostics for Fake {
     }
 }
 
+impl quorate::api::cluster::PageHost for Fake {
+    fn page_urls(&self) -> Vec<String> {
+        vec!["https://paris.example.com".to_owned()]
+    }
+
+    fn trusts(&self, _: &[u8]) -> bool {
+        true
+    }
+}
+
 impl Archive for Fake {
     fn backup(&self) -> Bytes {
         Bytes::from_static(b"half a backup")

@@ -168,6 +168,7 @@ fn config(id: u64, world: &World, certificates: &Path) -> Config {
                 port: PORT,
             },
             http: Some(LOCAL_HTTP.into()),
+            page_url: "https://{site}.example.test".parse().ok(),
             has_https: false,
             public_http: (!world.cluster.has("public_port"))
                 .then(|| ([0, 0, 0, 0], PUBLIC_PORT).into()),

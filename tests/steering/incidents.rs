@@ -69,6 +69,7 @@ fn summaries_say_that_traffic_waits_for_approval() {
         NoticeChange::Begins {
             group: Some(group),
             channels: vec![],
+            brief: None,
             topic,
             text,
         }

@@ -1,5 +1,6 @@
 //! The domain as messages of `quorate.v1`. gRPC sends them, and the page and `/v1/verdicts` show them as JSON.
 
+pub mod consequences;
 pub mod steps;
 
 use quorate_proto::v1;

@@ -23,7 +23,7 @@ use crate::operations::{Caller, Change, Operations};
 use crate::reads::encode_state;
 use quorate_proto::v1::admin_service_server::AdminService;
 use quorate_proto::{Messages, Reply, v1};
-use quorate_rules::{DeployId, Epoch, Intervention, ServiceName, millis};
+use quorate_rules::{DeployId, Epoch, Intervention, LINK_LIFETIME, ServiceName, millis};
 use quorate_telling::ClusterState;
 
 /// The server.
@@ -722,6 +722,35 @@ impl AdminService for Admin {
         let fences = self.operations.delete_fences(&caller, service).await?;
         let messages = fences.map(|fence| Ok(leaving::deletion(fence?)));
         Ok(Response::new(messages.boxed()))
+    }
+
+    async fn create_sign_in_links(
+        &self,
+        request: Request<v1::CreateSignInLinksRequest>,
+    ) -> Reply<v1::CreateSignInLinksResponse> {
+        let chain = request.peer_certs().unwrap_or_default();
+        let certificate = chain.first().map_or(&[][..], AsRef::as_ref);
+        let (caller, request) = split_caller(request)?;
+        let links = self
+            .operations
+            .offer_sign_in(&caller, certificate, request.page_urls);
+        Ok(Response::new(v1::CreateSignInLinksResponse {
+            links: links.await?,
+            expires_in_ms: millis(LINK_LIFETIME),
+            person: caller.name(),
+            role: caller.role().to_string(),
+        }))
+    }
+
+    async fn end_sign_ins(
+        &self,
+        request: Request<v1::EndSignInsRequest>,
+    ) -> Reply<v1::EndSignInsResponse> {
+        let (caller, _) = split_caller(request)?;
+        let has_changed = self.operations.end_sign_ins(&caller).await?;
+        Ok(Response::new(v1::EndSignInsResponse {
+            unchanged: !has_changed,
+        }))
     }
 
     async fn list_revocations(

@@ -1,12 +1,11 @@
 //! The results of operations as messages.
 
+pub(super) use crate::convert::consequences::consequences;
 use crate::convert::{self, texts};
-use crate::operations::consequences::Consequences;
 use crate::operations::deploy::{DamagedService, DeployProgress};
 use crate::operations::drain::{DrainStatus, DrainedService};
 use crate::operations::drill::{DrillEvent, DrillReport};
 use crate::operations::failover_time::FailoverTime;
-use crate::operations::holds::Hold;
 use crate::operations::home::{HomeStatus, HomeSwitch};
 use crate::operations::services::{
     AppliedFile, AppliedFiles, ApplyResult, FilePreview, FilePreviews, RemovalPreview,
@@ -15,44 +14,7 @@ use crate::operations::services::{
 use quorate_inspect::drill::DrillFinding;
 use quorate_proto::v1::{self, drill_response::Message};
 use quorate_providers::ZoneListing;
-use quorate_rules::{ServiceName, millis};
-use quorate_telling::ComingMove;
-
-/// `None` if there is nothing to name.
-pub(super) fn consequences(all: Consequences) -> Option<v1::Consequences> {
-    if all.is_empty() {
-        return None;
-    }
-    Some(v1::Consequences {
-        ended: all.ended.into_iter().map(hold).collect(),
-        remaining: all.remaining.into_iter().map(hold).collect(),
-        moves: all.moves.into_iter().map(coming_move).collect(),
-    })
-}
-
-fn hold(hold: Hold) -> v1::Hold {
-    v1::Hold {
-        kind: hold.kind.word().to_owned(),
-        service: hold.service.as_ref().map(ServiceName::to_string),
-        subject: hold.subject,
-        detail: hold.detail,
-        replaced_by: hold.replaced_by,
-    }
-}
-
-fn coming_move((service, coming): (ServiceName, ComingMove)) -> v1::ComingMove {
-    v1::ComingMove {
-        service: service.to_string(),
-        cause: coming.cause.word().to_owned(),
-        active_regions: texts(coming.to.active()),
-        dropped_addresses: texts(coming.to.dropped.values().flatten()),
-        added_addresses: texts(&coming.added),
-        placement: coming.to.to_string(),
-        due_in_ms: millis(coming.wait),
-        has_steps: coming.has_steps,
-        needs_approval: coming.needs_approval,
-    }
-}
+use quorate_rules::millis;
 
 pub(super) fn file_previews(previews: FilePreviews) -> v1::PreviewServiceResponse {
     v1::PreviewServiceResponse {

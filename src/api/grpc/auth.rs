@@ -44,11 +44,12 @@ pub fn access(path: &str) -> Option<Access> {
         | (
             "quorate.v1.AdminService",
             "ListServices" | "ListMembers" | "ListAuditLog" | "ListProviders" | "ListRegions"
-            | "ListServers" | "ListRevocations" | "PreviewVersion" | "PreviewDestroy",
+            | "ListServers" | "ListRevocations" | "PreviewVersion" | "PreviewDestroy"
+            | "CreateSignInLinks" | "EndSignIns",
         )
         | (
             "quorate.v1.HistoryService",
-            "ExportHistory" | "Backup" | "ListIncidents" | "GetIncident",
+            "ExportHistory" | "Backup" | "ListIncidents" | "GetIncident" | "GetAvailability",
         )
         | ("grpc.health.v1.Health", "Check" | "List" | "Watch")
         | (

@@ -1,4 +1,4 @@
-//! `HistoryService`: streams the node's own recording as it is in its files, and backups of the state. Lists incidents.
+//! `HistoryService`: streams the node's own recording as it is in its files, and backups of the state. Lists incidents and availability.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
 use super::errors::status;
-use super::{incidents, parse};
+use super::{availability, incidents, parse};
 use crate::cluster::Cluster;
 use crate::reads::encode_state;
 use quorate_proto::v1;
@@ -143,6 +143,22 @@ impl HistoryService for Histories {
             .read_all(consistency, move |state| incidents::get(state, &request))
             .await?;
         Ok(Response::new(v1::GetIncidentResponse {
+            read: Some(read),
+            ..answer?
+        }))
+    }
+
+    async fn get_availability(
+        &self,
+        request: Request<v1::GetAvailabilityRequest>,
+    ) -> Reply<v1::GetAvailabilityResponse> {
+        let request = request.into_inner();
+        let consistency = parse::consistency(request.consistency);
+        let (answer, read) = self
+            .cluster
+            .read_all(consistency, move |state| availability::get(state, &request))
+            .await?;
+        Ok(Response::new(v1::GetAvailabilityResponse {
             read: Some(read),
             ..answer?
         }))

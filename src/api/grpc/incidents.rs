@@ -143,11 +143,14 @@ fn overview(id: u64, incident: &Incident, now: Moment) -> v1::Incident {
         affects_users: impacts().any(|it| it.affects_users(now)),
         forgotten_services: incident.forgotten as u64,
         dead_servers: convert::texts(incident.dead_servers()),
+        down_ms: millis(incident.down_time(now)),
+        waves: incident.waves(),
     }
 }
 
 fn impact(state: &ClusterState, service: &ServiceName, impact: &Impact) -> v1::IncidentImpact {
     let (waves, now) = (impact.first_waves(), state.moment());
+    let (moves, omitted_moves) = impact.all_moves(state.services().get(service));
     let with_late_writes = |it: &Move| {
         let mut shown = decision(it);
         if let Some(service) = state.services().get(service) {
@@ -186,8 +189,9 @@ fn impact(state: &ClusterState, service: &ServiceName, impact: &Impact) -> v1::I
         is_partial: impact.is_partial,
         ttl_seconds: impact.ttl,
         held_by: impact.held_by.map(|rule| rule.to_string()),
-        decisions: impact.moves.iter().map(with_late_writes).collect(),
-        omitted_decisions: impact.omitted_moves,
+        set_ttl_seconds: impact.set_ttl,
+        decisions: moves.iter().map(with_late_writes).collect(),
+        omitted_decisions: omitted_moves,
     }
 }
 

@@ -12,6 +12,7 @@ mod admin;
 mod answers;
 pub(crate) mod audit;
 pub mod auth;
+mod availability;
 pub(crate) mod briefing;
 mod drains;
 pub mod errors;

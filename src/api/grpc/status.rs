@@ -9,7 +9,7 @@ use crate::convert;
 use crate::node_findings::NodeFindings;
 use crate::reads::survey;
 use crate::standing::{STANDING_INTERVAL, Standing};
-use crate::summary::headline;
+use crate::summary::{Summary, read_rows};
 use crate::view::NodeView;
 use quorate_proto::v1;
 use quorate_rules::ServiceName;
@@ -21,6 +21,7 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 struct Surveyed {
     name: ServiceName,
     active_regions: Vec<String>,
+    answered_regions: Vec<String>,
     findings: Vec<Finding>,
 }
 
@@ -56,6 +57,7 @@ fn read(view: &NodeView) -> v1::GetStatusResponse {
         services.extend(state.services().iter().map(|(name, service)| Surveyed {
             name: name.clone(),
             active_regions: convert::texts(service.active_regions()),
+            answered_regions: convert::texts(state.answered_regions(service)),
             findings: node_findings.of_service(state, service),
         }));
     }
@@ -66,10 +68,14 @@ fn read(view: &NodeView) -> v1::GetStatusResponse {
         )
     });
 
-    let (severity, sentence) = headline(state, &node_findings);
+    let rows = read_rows(state, &node_findings);
+    let summary = Summary::new(state, &rows, &node_findings);
     v1::GetStatusResponse {
-        sentence,
-        severity: severity.word().to_owned(),
+        sentence: summary.sentence,
+        severity: summary.level.word().to_owned(),
+        users: summary.users,
+        outlook: summary.outlook,
+        next_step: summary.next_step,
         command: next_command(&node_findings.of_cluster, &services),
         has_quorum: node_findings.has_quorum(),
         nodes: node_findings.members.summaries(),
@@ -104,6 +110,7 @@ fn summarise(service: Surveyed) -> v1::ServiceSummary {
         service: service.name.to_string(),
         condition: convert::condition(&service.findings).word().to_owned(),
         active_regions: service.active_regions,
+        answered_regions: service.answered_regions,
         findings: convert::findings(service.findings),
     }
 }

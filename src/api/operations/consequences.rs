@@ -265,6 +265,11 @@ pub(super) fn of_service(
         Some(new) if matches!(action, Action::Intervene { .. }) => {
             Vec::from_iter(holds::blocking_rule(&after, new))
         }
+        // A region or a server that returns to a file meets the drain that it has left.
+        Some(new) if new.revision() != old.revision() => {
+            let drains = holds::drains(&after, Some(new));
+            holds::ended(drains, &holds::drains(state, Some(old)))
+        }
         _ => vec![],
     };
 
@@ -309,10 +314,9 @@ fn ended_holds(before: &ClusterState, old: &ServiceState, after: &ClusterState) 
     }
     // A file can take a service out of a drain, for example with a new name for the region.
     if new.revision() != old.revision() {
-        ended.extend(holds::ended(
-            holds::drains(before, Some(old)),
-            &holds::drains(after, Some(new)),
-        ));
+        let drains = holds::drains(before, Some(old));
+        let left = holds::ended(drains, &holds::drains(after, Some(new)));
+        ended.extend(left.into_iter().map(holds::only_for_its_service));
     }
     ended
 }

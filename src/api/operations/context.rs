@@ -7,8 +7,9 @@ use tokio::sync::Mutex;
 use super::consequences::{self, Consequences};
 use super::error::OperationError;
 use super::removal_previews::RemovalPreviews;
-use crate::cluster::Cluster;
-use quorate_rules::{Action, Actor, Response};
+use crate::cluster::{Cluster, ClusterError, Consistency};
+use quorate_rules::{Action, Actor, Response, Version};
+use quorate_telling::ClusterState;
 
 /// The operations of one node. Its transports must share one value, because it orders the changes of service files.
 pub struct Operations {
@@ -33,6 +34,22 @@ impl Operations {
             removal_previews: RemovalPreviews::default(),
             service_changes: Mutex::default(),
         }
+    }
+
+    /// Refuses what the rules of the last release cannot do.
+    pub(super) async fn require_version(
+        &self,
+        can: fn(Version) -> bool,
+    ) -> Result<(), OperationError> {
+        self.cluster.redirect_to_leader()?;
+        let look = |state: &ClusterState| can(state.version().number);
+        if self.cluster.read(Consistency::Linearizable, look).await?.0 {
+            return Ok(());
+        }
+        Err(OperationError::Cluster(ClusterError::Forbidden {
+            reason: "VERSION",
+            description: "this needs cluster version 3: see `quoratectl cluster version`".into(),
+        }))
     }
 
     /// Proposes an action, so that the audit log has it even if the state refuses it. A refusal becomes an error.

@@ -9,9 +9,9 @@ use super::context::Operations;
 use super::error::OperationError;
 use super::holds;
 use super::input::{hold_duration, required_reason};
-use crate::cluster::{ClusterError, Consistency};
+use crate::cluster::Consistency;
 use quorate_rules::{
-    Action, Deploy, DeployId, DeployStage, Freeze, ServiceName, ServiceState, TargetName,
+    Action, Deploy, DeployId, DeployStage, Freeze, ServiceName, ServiceState, TargetName, Version,
 };
 use quorate_telling::ClusterState;
 
@@ -100,15 +100,7 @@ impl Operations {
 
     /// The nodes of the last release could not read what a job holds.
     pub(super) async fn require_deploys(&self) -> Result<(), OperationError> {
-        self.cluster.redirect_to_leader()?;
-        let look = |state: &ClusterState| state.version().number.knows_deploys();
-        if self.cluster.read(Consistency::Linearizable, look).await?.0 {
-            return Ok(());
-        }
-        Err(OperationError::Cluster(ClusterError::Forbidden {
-            reason: "VERSION",
-            description: "this needs cluster version 3: see `quoratectl cluster version`".into(),
-        }))
+        self.require_version(Version::knows_deploys).await
     }
 }
 

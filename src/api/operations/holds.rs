@@ -120,6 +120,21 @@ pub(super) fn drains(state: &ClusterState, service: Option<&ServiceState>) -> Ve
     holds
 }
 
+/// A drain that no longer applies to one service. It stays, although no file may have its region or server.
+pub(super) fn only_for_its_service(drain: Hold) -> Hold {
+    let noun = if drain.kind == HoldKind::ServerDrain {
+        "server"
+    } else {
+        "region"
+    };
+    let subject = drain.subject.as_deref().unwrap_or_default();
+    let detail = format!(
+        "its part in {}. That drain stays until `quoratectl {noun} undrain {subject}`",
+        drain.detail
+    );
+    Hold { detail, ..drain }
+}
+
 pub(super) fn cluster_freeze(state: &ClusterState) -> Option<Hold> {
     Some(freeze(None, state.freeze()?))
 }

@@ -14,6 +14,7 @@
 mod caller;
 pub mod consequences;
 mod context;
+pub mod deeds;
 pub mod deploy;
 pub mod drain;
 pub mod drain_region;
@@ -34,6 +35,7 @@ mod removal_previews;
 mod revoke;
 pub mod rollout;
 pub mod services;
+pub mod sign_in;
 pub mod switch;
 mod version;
 mod watchdogs;

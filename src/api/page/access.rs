@@ -11,7 +11,7 @@ use subtle::ConstantTimeEq;
 use crate::host::names_this_machine;
 use quorate_base::secret::Secret;
 
-/// The page needs TLS and a password as soon as other machines can reach it.
+/// As soon as other machines can reach the page, it needs TLS, and a password or a sign-in.
 #[derive(Debug)]
 pub enum Access {
     /// Everybody with an account on this machine may read it.
@@ -19,8 +19,8 @@ pub enum Access {
     /// A browser has to send this password. Only its SHA-256 is kept.
     Password([u8; 32]),
     /// Other machines can reach the page, and it has no password.
-    Closed,
-    /// Other machines can reach the page, and would send its password unencrypted.
+    SignedIn,
+    /// Other machines can reach the page, and would send its secrets unencrypted.
     Unencrypted,
 }
 
@@ -29,14 +29,19 @@ impl Access {
     pub fn new(address: IpAddr, password: Option<&Secret>, has_tls: bool) -> Self {
         let is_local = address.to_canonical().is_loopback();
         match password {
-            Some(_) if !is_local && !has_tls => Self::Unencrypted,
+            _ if !is_local && !has_tls => Self::Unencrypted,
             Some(password) => Self::Password(Sha256::digest(password.expose()).into()),
             None if is_local => Self::Local,
-            None => Self::Closed,
+            None => Self::SignedIn,
         }
     }
 
-    /// Refuses a request that may not see the page.
+    /// Whether the token of a browser is safe on its way here.
+    pub(super) fn takes_sign_ins(&self) -> bool {
+        !matches!(self, Self::Unencrypted)
+    }
+
+    /// Refuses a request that may not see the page without a sign-in.
     pub(super) fn check(&self, headers: &HeaderMap) -> Result<(), Box<Response>> {
         let refusal = match self {
             Self::Local if names_this_machine(headers) => return Ok(()),
@@ -46,8 +51,8 @@ impl Access {
             // A foreign website could otherwise point its own name at this machine, and read the page in a visitor's browser.
             Self::Local => (
                 StatusCode::FORBIDDEN,
-                "Open this page under an IP address or as localhost. To use another name, set a password: add \
-                 http_password_file = \"/path\" to [node] in the node file.\n",
+                "Sign in with a link from `quoratectl page sign-in`, or open this page under an IP address or as localhost. \
+                 For a password, add http_password_file = \"/path\" to [node] in the node file.\n",
             )
                 .into_response(),
             Self::Password(_) => {
@@ -55,15 +60,15 @@ impl Access {
                 (StatusCode::UNAUTHORIZED, challenge, "The password is the http_password of the node file.\n")
                     .into_response()
             }
-            Self::Closed => (
+            Self::SignedIn => (
                 StatusCode::FORBIDDEN,
-                "Other machines can reach this page, so it needs a password: add http_password_file = \"/path\" to \
+                "Sign in with a link from `quoratectl page sign-in`. For a password, add http_password_file = \"/path\" to \
                  [node] in the node file, and reload the node.\n",
             )
                 .into_response(),
             Self::Unencrypted => (
                 StatusCode::FORBIDDEN,
-                "Other machines can reach this page, so its password needs TLS: add http_certificate and http_key to [node] in \
+                "Other machines can reach this page, so it needs TLS: add http_certificate and http_key to [node] in \
                  the node file, and reload the node.\n",
             )
                 .into_response(),

@@ -27,9 +27,7 @@ pub(super) struct ServicePart {
     failover: Option<String>,
     findings: Vec<Line>,
     problems: Vec<Problem>,
-    /// When each verdict last changed, in log time.
-    since: BTreeMap<RegionName, u64>,
-    /// When each region last went down or came back. Unlike `since`, it outlasts an election.
+    /// When each region last went down or came back, in ms since 1970, if an incident says so.
     health_since: BTreeMap<RegionName, u64>,
     /// What is probed in each region.
     endpoints: BTreeMap<RegionName, Vec<String>>,
@@ -80,10 +78,6 @@ impl ServicePart {
             explanation = without_quorum(explanation);
         }
 
-        let since = service
-            .verdicts()
-            .iter()
-            .map(|(region, current)| (region.clone(), current.since.0));
         let endpoints = service.config().regions.iter().map(|region| {
             let probes = region.probes.iter().map(|probe| probe.check.to_string());
             (region.name.clone(), probes.collect())
@@ -96,8 +90,7 @@ impl ServicePart {
             failover: failover.map(|words| format!("If {words}.")),
             findings: findings.iter().map(Line::from).collect(),
             problems: problems.map(Problem::from).collect(),
-            since: since.collect(),
-            health_since: health_since(service),
+            health_since: health_since(state, service),
             endpoints: endpoints.collect(),
             explanation,
             nameservers: nameservers(service),
@@ -119,7 +112,7 @@ fn explain(state: &ClusterState, service: &ServiceState) -> v1::ExplainResponse 
         .verdict
         .get_or_insert_with(|| convert::service_verdict(state, service));
     for region in &mut verdict.regions {
-        // `since` says the same, and does not change by itself.
+        // It is in log time, and would change each second.
         region.since_ms = 0;
     }
     explanation
@@ -136,13 +129,23 @@ fn without_quorum(explanation: v1::ExplainResponse) -> v1::ExplainResponse {
     }
 }
 
-fn health_since(service: &ServiceState) -> BTreeMap<RegionName, u64> {
-    let changes = service.verdicts().keys().filter_map(|region| {
-        let at = service.down_since(region).or(service.up_since(region))?;
-        // Log time 0 marks a region that was never down.
-        (at.0 > 0).then(|| (region.clone(), at.0))
-    });
-    changes.collect()
+fn health_since(state: &ClusterState, service: &ServiceState) -> BTreeMap<RegionName, u64> {
+    let mut changes = BTreeMap::new();
+    for incident in state.incidents().values() {
+        let (Some(impact), region) = (
+            incident.services.get(&service.config().name),
+            &incident.region,
+        ) else {
+            continue;
+        };
+        let change = match (service.is_live(region), impact.ended) {
+            (false, None) => Some(impact.last_failure()),
+            (true, Some(ended)) if impact.dead_servers().next().is_none() => Some(ended),
+            _ => None,
+        };
+        changes.extend(change.map(|moment| (region.clone(), moment.wall)));
+    }
+    changes
 }
 
 fn nameservers(service: &ServiceState) -> Option<Nameservers> {

@@ -2,21 +2,16 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
-
 use super::cluster::ClusterPart;
+use super::grid::{self, Grid};
 use super::query::Query;
-use super::{json, timeline};
+use super::{commands, incidents, json, timeline};
 use crate::node_findings::NodeFindings;
 use crate::summary::row::Row;
 use crate::summary::{Summary, read_rows};
 use crate::view::NodeView;
-use quorate_leader::VerdictChange;
 use quorate_rules::ServiceName;
 
-/// How many rows a viewer gets at most, and how many bytes of them.
-const ROWS: usize = 50;
-const ROWS_BYTES: usize = 36_000;
 /// How many events stand below the grid.
 const EVENTS: usize = 8;
 /// An overview is used for one second for each so many services, so its share of a processor does not grow with them.
@@ -25,32 +20,29 @@ const LONGEST_USE_SECONDS: u64 = 5;
 
 pub(super) struct Overview {
     pub node_findings: NodeFindings,
-    /// These three are JSON.
+    /// These five are JSON.
     pub cluster: String,
     pub summary: String,
     pub timeline: String,
+    pub incidents: String,
+    pub remedies: String,
     rows: Vec<Row>,
-}
-
-/// The rows of one screen.
-#[derive(Serialize)]
-pub(super) struct Grid<'r> {
-    /// How many services the query finds.
-    matches: usize,
-    skipped: usize,
-    rows: Vec<&'r Row>,
+    groups: Vec<Vec<usize>>,
 }
 
 impl Overview {
-    pub fn new(view: &NodeView, changes: &[VerdictChange]) -> Self {
+    pub fn new(view: &NodeView) -> Self {
         let node_findings = NodeFindings::new(view);
         let mut part = ClusterPart::new(&view.state, &node_findings);
         part.drop_long_lists();
-        let events = timeline::events(&view.state, changes, None, EVENTS);
+        let events = timeline::events(&view.state, None, EVENTS);
         let rows = read_rows(&view.state, &node_findings);
         Self {
             cluster: json(&part),
-            summary: json(&Summary::new(&rows, &node_findings)),
+            summary: json(&Summary::new(&view.state, &rows, &node_findings)),
+            incidents: json(&incidents::list(&view.state, None, incidents::NEWEST)),
+            remedies: json(&commands::remedies(&view.state, &rows)),
+            groups: grid::groups(&rows),
             timeline: json(&events),
             node_findings,
             rows,
@@ -74,35 +66,6 @@ impl Overview {
     }
 
     pub fn grid(&self, query: &Query) -> Grid<'_> {
-        let is_match = |row: &&Row| match &query.service {
-            Some(name) => row.name.as_str() == name,
-            None => query.is_found_in(&row.keywords),
-        };
-        let mut found: Vec<_> = self.rows.iter().filter(is_match).collect();
-        // A name such as `api` may be a part of hundreds of others.
-        if let [word] = query.words.as_slice() {
-            found.sort_by_key(|row| row.name.as_str() != word);
-        }
-
-        // The list may have shrunk since the viewer turned the page.
-        let skipped = if query.skip < found.len() {
-            query.skip
-        } else {
-            0
-        };
-        let mut rows = vec![];
-        let mut bytes = 0;
-        for row in found.iter().skip(skipped).take(ROWS) {
-            bytes += json(row).len();
-            if bytes > ROWS_BYTES && !rows.is_empty() {
-                break;
-            }
-            rows.push(*row);
-        }
-        Grid {
-            matches: found.len(),
-            skipped,
-            rows,
-        }
+        Grid::new(&self.rows, &self.groups, query)
     }
 }

@@ -1,5 +1,7 @@
-'use strict';
 // Arranges what the node sends to /overview. Each event is an object with the parts that changed.
+
+import { begin } from './deeds.js';
+import { errand } from './errand.js';
 
 // --- The data, and how old it is. ---
 
@@ -10,7 +12,7 @@ const openedAt = performance.now();
 // After this time without an event the page says that it has lost the node. Reconnecting takes less.
 const LOST_AFTER_MS = 5000;
 
-// The page's address says what it shows: `#service=NAME`, or `#filter=WORDS&skip=50`. The node takes the same as a query.
+// The page's address says what it shows: `#service=NAME`, `#like=NAME`, or `#filter=WORDS&skip=50`. The node takes the same as a query.
 const wanted = () => new URLSearchParams(location.hash.slice(1));
 const addressOf = (view) => `#${new URLSearchParams(Object.entries(view).filter(([, value]) => value))}`;
 // The view that `parts` belong to.
@@ -44,7 +46,7 @@ function connect() {
   connectedAt = performance.now();
   const asked = wanted();
   let events = [];
-  source = new EventSource(`overview?${asked}`);
+  source = new EventSource(`overview?grouped=yes&${asked}`);
   source.onmessage = (event) => {
     // The checks of the other nodes come with the second event.
     if (events.push(JSON.parse(event.data)) === 1 && !keepsStream) return;
@@ -52,9 +54,13 @@ function connect() {
     events = [];
     if (!keepsStream) pause();
   };
-  source.onerror = () => {
+  source.onerror = async () => {
     // The browser reconnects by itself, unless the node refused the request.
-    if (source.readyState === EventSource.CLOSED) pause();
+    if (source.readyState !== EventSource.CLOSED) return;
+    pause();
+    // The node is not lost if only the access has ended. Its refusal says what to do.
+    const answer = await fetch('./', { method: 'HEAD' }).catch(() => null);
+    if ([401, 403].includes(answer?.status)) location.reload();
   };
 }
 
@@ -70,10 +76,11 @@ function receive(changed, asked) {
 const sinceLastEvent = () => performance.now() - (receivedAt ?? openedAt);
 const hasLostNode = () => sinceLastEvent() > LOST_AFTER_MS;
 
-// The cluster's clock now. It stops without a leader, but ages go on.
-const logTime = () => parts.now.log_ms + (parts.now.leader_age_ms ?? 0) + sinceLastEvent();
-const ago = (logMs) => `${duration(logTime() - logMs)} ago`;
+// Times are those of the nodes' wall clocks, so a phone with a wrong clock shows the right ages.
 const wallTime = () => parts.now.wall_ms + sinceLastEvent();
+const ago = (wallMs) => `${duration(wallTime() - wallMs)} ago`;
+// Only the reports of this term are in log time. It stops without a leader, but their ages go on.
+const reportAge = (logMs) => duration(parts.now.log_ms + (parts.now.leader_age_ms ?? 0) + sinceLastEvent() - logMs);
 
 function duration(ms) {
   const s = Math.max(0, Math.floor(ms / 1000));
@@ -162,6 +169,16 @@ function command(text) {
     element('button', { type: 'button', 'aria-label': `Copy: ${text}` }, copied === text ? 'Copied' : 'Copy'));
 }
 
+const mayAct = () => Boolean(parts.visitor?.may_act) && hasQuorum() && !hasLostNode();
+const hasButton = (offer) => Boolean(offer.deed) && mayAct();
+const deedButton = ({ purpose, deed }) => element('button', { type: 'button', class: 'deed', 'data-deed': JSON.stringify(deed) }, purpose);
+
+document.addEventListener('click', async (event) => {
+  const button = event.target.closest?.('[data-deed], #sign-out');
+  if (button?.dataset.deed) begin(JSON.parse(button.dataset.deed), button.textContent);
+  else if (button && (await errand('sign-out')).ok) location.reload();
+});
+
 document.addEventListener('click', (event) => {
   const code = event.target.closest?.('.command button')?.previousSibling;
   if (!code) return;
@@ -232,6 +249,31 @@ function showStatus({ level, sentence }, notes) {
     others.length > 0 && element('details', null, element('summary', null, `${others.length} more`), element('ul', null, others)));
 }
 
+// What users get, until when, and what to do. A service that is open has its own buttons.
+function showAnswer({ users, outlook: until, next_step: next }) {
+  const buttons = parts.service ? [] : parts.remedies.filter(hasButton);
+  show('answer', element('p', null, element('strong', null, users), until && [' ', prose(until)]), element('p', { id: 'next-step' }, next),
+    buttons.length > 0 && element('div', { class: 'buttons' }, buttons.map(deedButton)));
+}
+
+function healthOf({ health, site, write_errors: errors }) {
+  if (health !== 'ok') return health;
+  if (Object.hasOwn(parts.cluster.blind, site)) return 'blind';
+  return errors.length > 0 ? 'cannot write' : health;
+}
+
+function showNodes() {
+  const node = (member) => (healthOf(member) === 'ok' ? element('span', null, `✓ ${member.site}`) : pill('warning', `${member.site}: ${healthOf(member)}`));
+  show('nodes', element('span', null, 'Nodes:'), parts.cluster.members.map(node));
+}
+
+function showVisitor() {
+  const { visitor } = parts;
+  if (!visitor) return show('visitor', 'To act here, sign in: ', element('code', null, 'quoratectl page sign-in'));
+  return show('visitor', `Signed in as ${visitor.name} (${visitor.role}) until ${new Date(visitor.until).toLocaleDateString('en-CA')}. `,
+    element('button', { type: 'button', id: 'sign-out' }, 'Sign out'));
+}
+
 function showTab(level, text) {
   document.title = present([`${LEVELS[level].sign} ${text}`, view.get('service'), parts.cluster?.name, 'Quorate']).join(' – ');
   const link = document.getElementById('icon');
@@ -263,15 +305,15 @@ function ownProbes({ passed, failed }) {
   return element('small', { class: 'tinted is-urgent' }, `here: ${passed > 0 ? `${failed} of ${passed + failed} fail` : 'fails'}`);
 }
 
-// A region that gets traffic is filled.
+// A region that DNS answers is filled.
 function regionTile({ name, health, role, percent, dropped, is_drained: isDrained, own }) {
   const [level, sign] = HEALTH[own ? 'undecided' : health];
   const isActive = role === 'active';
   const state = own ? `was ${health}` : health !== 'up' && health;
-  const text = present([isActive && (percent ? `${percent}%` : role), state, isDrained && 'drained']).join(', ') || role;
+  const text = present([role !== 'standby' && (isActive && percent ? `${percent}%` : role), state, isDrained && 'drained']).join(', ') || role;
   return element('div', { class: 'region' },
     element('span', { class: `tile ${role} is-${isDrained && level === 'calm' ? 'note' : level}` },
-      `${sign} `, element('span', { class: 'label' }, `${name} `), text),
+      `${sign} ${name} ${text}`),
     small(dropped && `without ${dropped}`), own && ownProbes(own));
 }
 
@@ -302,25 +344,34 @@ const levelOf = (condition) => parts.summary.conditions.find((count) => count.co
 const recordOf = ({ record, address }) => small(present([record, address]).join(' → ') || 'no records');
 
 function lastMove({ condition, moved_ms: moved }, standsAlone) {
-  const age = moved === null ? null : logTime() - moved;
+  const age = moved === null ? null : wallTime() - moved;
   const isAway = ['moved', 'failed-over'].includes(condition);
   // Traffic that is back where it belongs is news for a day.
   const isNews = age !== null && (age < DAY_MS || isAway);
   return isNews && element('time', null, ` ${isAway && !standsAlone ? '' : 'traffic moved '}${duration(age)} ago`);
 }
 
+const serviceLink = (name) => element('a', { href: addressOf({ service: name }) }, name);
+
+// Services in the same state. Their addresses and figures are behind the first link.
+function groupHead({ name, group: { size, names } }) {
+  const more = size > names.length && `, and ${size - names.length} more`;
+  return [element('a', { href: addressOf({ like: name }) }, `${size} services`),
+    element('small', { class: 'names' }, names.map((each, i) => [i > 0 && ', ', serviceLink(each)]), more)];
+}
+
 function serviceRow(row, columns) {
-  const { name, condition, note, readiness, regions, availability: { day, week, days } } = row;
+  const { name, group, condition, note, readiness, regions, availability: { day, week, days } } = row;
   const level = levelOf(condition);
   const cell = (kind, ...children) => element('td', { class: kind }, children);
-  const groups = columns?.map((column) => regions.filter((region) => region.name === column)) ?? [regions];
+  const places = columns?.map((column) => regions.filter((region) => region.name === column)) ?? [regions];
   return element('tr', { class: `is-${level}` },
-    element('th', { scope: 'row' }, element('a', { href: addressOf({ service: name }) }, name), recordOf(row)),
-    cell('condition', pill(level, words(condition)), lastMove(row), small(prose(note))),
-    groups.map((group) => cell('regions', group.map(regionTile))),
+    element('th', { scope: 'row' }, group ? groupHead(row) : [serviceLink(name), recordOf(row)]),
+    cell('condition', pill(level, words(condition)), !group && lastMove(row), small(prose(group && note ? `${name}: ${note}` : note))),
+    places.map((place) => cell('regions', place.map(regionTile))),
     cell(`readiness ${readiness}`, words(readiness)),
-    cell('number', percentage('day', day)),
-    cell('number', percentage('week', week), weekBars(days)));
+    cell('number', !group && percentage('day', day)),
+    cell('number', !group && [percentage('week', week), weekBars(days)]));
 }
 
 // With more regions than this, each row lists its own.
@@ -348,7 +399,7 @@ function gridTable(rows) {
 
 function pager({ matches, skipped, rows }) {
   const end = skipped + rows.length;
-  const link = (text, skip) => element('a', { href: addressOf({ filter: view.get('filter'), skip }) }, text);
+  const link = (text, skip) => element('a', { href: addressOf({ filter: view.get('filter'), like: view.get('like'), skip }) }, text);
   return rows.length < matches && element('nav', { 'aria-label': 'More services' },
     `${skipped + 1} to ${end} of ${matches}, problems first`, skipped > 0 && link('First', 0), end < matches && link('Next', end));
 }
@@ -359,7 +410,7 @@ function whyEmpty() {
   return ['Add a service: ', command('quoratectl service apply FILE')];
 }
 
-const backLink = () => view.has('service') && element('p', { class: 'back' }, element('a', { href: '#' }, '← All services'));
+const backLink = () => (view.has('service') || view.has('like')) && element('p', { class: 'back' }, element('a', { href: '#' }, '← All services'));
 
 function verdictAge() {
   const age = parts.now.leader_age_ms;
@@ -405,11 +456,14 @@ function showService(row, service) {
   const remedy = ({ purpose, command: text }) => element('li', { class: 'finding' },
     element('img', { src: icon('note'), alt: 'option' }), element('div', null, purpose), command(text));
   const above = parts.cluster.findings.slice(0, UNFOLDED_NOTES);
-  const items = [...findingItems(service.findings, words(readiness), above), ...service.commands.filter(isOffered).map(remedy)];
+  const offers = service.commands.filter(isOffered);
+  const isAdvised = (offer) => service.findings.some((finding) => !finding.explained_by && finding.command === offer.command);
+  const items = [...findingItems(service.findings, words(readiness), above), ...offers.filter((it) => !hasButton(it) && !isAdvised(it)).map(remedy)];
   const next = outlook(service);
   show('service', backLink(),
     element('div', { class: 'title' }, element('h2', { id: 'service-title' }, name), pill(levelOf(condition), words(condition)),
       hasReadiness && pill(readiness === 'protected' ? 'calm' : 'warning', words(readiness))),
+    offers.some(hasButton) && element('div', { class: 'buttons' }, offers.filter(hasButton).map(deedButton)),
     element('div', { class: 'facts' }, recordOf(row), lastMove(row, true),
       element('small', null, percentage('day', day), ' · ', percentage('week', week), weekBars(days))),
     items.length > 0 && element('ul', null, items), next && element('p', { class: 'outlook' }, prose(next)));
@@ -451,7 +505,7 @@ function regionCard({ name, health, role, percent, is_drained: isDrained }, { ex
   };
   const probeRows = (endpoint, probe) => [element('small', { class: 'endpoint' }, endpoint), opinions.map((it) => siteRow(it, probe))];
   const causes = present(findings.filter(({ subject }) => subject === name).map(({ cause }) => cause));
-  const age = hasQuorum() && ['up', 'down'].includes(health) && since[name] !== undefined && `for ${duration(logTime() - since[name])}`;
+  const age = hasQuorum() && ['up', 'down'].includes(health) && since[name] !== undefined && `for ${duration(wallTime() - since[name])}`;
   return element('article', { class: `${role} is-${level}` },
     element('div', { class: 'title' }, element('h3', null, name), element('span', { class: 'role' }, percent ? `${percent}%` : role),
       isDrained && pill('note', 'drained'),
@@ -499,7 +553,7 @@ function showRules({ conclusion, candidate, rules }) {
 function showNameservers({ epoch, at, answers }) {
   const row = ({ record, server, answer, agrees }) => [server, agrees ? pill('calm', 'as written') : pill('warning', 'not as written'), `${record} ${answer}`];
   showFold('nameservers', 'Nameservers', `${answers.filter(({ agrees }) => agrees).length} of ${answers.length} as written`,
-    element('p', null, `Their answers after switch ${epoch}, ${ago(at.log_ms)}`), list(answers.map(row)));
+    element('p', null, `Their answers after switch ${epoch}, ${ago(at.wall_ms)}`), list(answers.map(row)));
 }
 
 function showDetails(row, service) {
@@ -512,26 +566,35 @@ function showDetails(row, service) {
 
 // --- Below both. ---
 
+function incidentRow({ id, region, servers, services, began, is_over: isOver, down_ms: down, waves, affected_ms: affected, affects_users: goesOn, cause }) {
+  const length = `${isOver ? 'down for' : 'still down, for'} ${duration(down)}${waves > 1 ? ` in ${waves} waves` : ''}`;
+  const users = affected > 0 || goesOn ? `users affected for ${duration(affected + 999)}${goesOn ? ' so far' : ''}` : 'no users affected';
+  return [element('time', null, clock(began)), element('strong', null, servers ? `${servers} in ${region}` : region),
+    [`${length}, ${users}`, small(present([`no. ${id}`, services, cause]).join(' · '))]];
+}
+
+function showIncidents() {
+  const { total, shown } = parts.incidents;
+  const all = addressOf({ service: view.get('service'), incidents: 'all' });
+  showFold('incidents', 'Incidents', total > 0 ? `${total}, the last began ${ago(shown[0].began)}` : 'none', list(shown.map(incidentRow)),
+    total > shown.length && element('p', null, element('a', { href: all }, `All ${total}`)));
+}
+
 function showTimeline() {
   const item = ({ at, text, by, command: more }) => element('li', null,
-    element('time', null, clock(at.wall_ms ?? wallTime() - (logTime() - at.log_ms))),
+    element('time', null, clock(at.wall_ms)),
     element('div', null, text, by && ` – by ${by}`), parts.service && more && command(more));
   const [last] = parts.timeline;
-  showFold('timeline', 'What happened', last ? ago(last.at.log_ms) : 'nothing yet', element('ol', null, parts.timeline.map(item)));
+  showFold('timeline', 'What happened', last ? ago(last.at.wall_ms) : 'nothing yet', element('ol', null, parts.timeline.map(item)));
 }
 
 // What is wrong with a node stands at the top of the page, if there is a quorum.
 function showMembers() {
-  const { members, leader, blind } = parts.cluster;
-  const healthOf = ({ health, site, write_errors: errors }) => {
-    if (health !== 'ok') return health;
-    if (Object.hasOwn(blind, site)) return 'blind';
-    return errors.length > 0 ? 'cannot write' : health;
-  };
+  const { members, leader } = parts.cluster;
   const row = (member) => {
     const { id, site, role, release, problem, certificate_expires: expires, write_errors: errors } = member;
     const reported = parts.now.reported[site];
-    const facts = [id === leader ? 'leader' : role, release && `release ${release}`, reported === undefined ? 'no report' : `reported ${ago(reported)}`,
+    const facts = [id === leader ? 'leader' : role, release && `release ${release}`, reported === undefined ? 'no report' : `reported ${reportAge(reported)} ago`,
       expires && `certificate expires ${clock(Date.parse(expires))}`];
     return [`${id} ${site}`, pill(healthOf(member) === 'ok' ? 'calm' : 'warning', healthOf(member)),
       [present(facts).join(' · '), !hasQuorum() && small(prose(problem)), errors.map(small)]];
@@ -542,11 +605,12 @@ function showMembers() {
 // Those that do not stand further up.
 function showCommands(service) {
   const findings = [...(service?.findings ?? []), ...parts.cluster.findings];
-  const isAbove = (offer) => isOffered(offer) || findings.some((finding) => !finding.explained_by && finding.command === offer.command);
+  const isAdvised = (offer) => findings.some((finding) => !finding.explained_by && finding.command === offer.command);
+  const isAbove = (offer) => isOffered(offer) || (!hasButton(offer) && isAdvised(offer));
   const offers = [...(service?.commands ?? []), ...parts.cluster.commands].filter((offer) => !isAbove(offer));
-  const item = ({ purpose, command: text }) => element('li', null, element('div', null, purpose), command(text));
+  const item = (offer) => element('li', null, hasButton(offer) ? deedButton(offer) : [element('div', null, offer.purpose), command(offer.command)]);
   if (offers.length === 0) show('commands');
-  else showFold('commands', 'Commands', `${offers.length} to copy`, element('ul', null, offers.map(item)));
+  else showFold('commands', mayAct() ? 'Actions' : 'Commands', !mayAct() && `${offers.length} to copy`, element('ul', null, offers.map(item)));
 }
 
 const foldDefaults = new Map();
@@ -561,6 +625,8 @@ function showLoss() {
   const note = parts.now ? `It shows how things were at ${clock(parts.now.wall_ms)}.` : 'The node sends no data.';
   showStatus({ level: 'urgent', sentence: 'This page has lost its node.' }, [element('li', null, `${note} Open the page of another node.`)]);
   showTab('urgent', 'no connection');
+  show('answer');
+  show('nodes');
 }
 
 function render() {
@@ -572,6 +638,8 @@ function render() {
   const { summary, cluster, service } = parts;
   if (!isLost) {
     showStatus(summary, findingItems(cluster.findings, summary.sentence));
+    showAnswer(summary);
+    showNodes();
     showTab(summary.level, shortSummary());
   }
   showHeader();
@@ -590,7 +658,10 @@ function render() {
 
   document.getElementById('folds').hidden = false;
   for (const id of ['timeline', 'members', 'commands']) openByDefault(id, !row);
+  openByDefault('incidents', view.has('incidents') || (!row && parts.incidents.total > 0));
   openByDefault('steps', service?.status === 'switching');
+  showIncidents();
+  showVisitor();
   showTimeline();
   showMembers();
   showCommands(service);
@@ -609,14 +680,14 @@ filterField.addEventListener('input', () => {
 });
 
 addEventListener('keydown', (event) => {
-  if (event.key !== '/' || event.target === filterField) return;
+  if (event.key !== '/' || event.target instanceof HTMLInputElement) return;
   event.preventDefault();
   filterField.focus();
 });
 
 function followAddress() {
   filterField.value = wanted().get('filter') ?? '';
-  scrollTo(0, 0);
+  if (!wanted().has('incidents')) scrollTo(0, 0);
   claimStream();
   connect();
 }

@@ -14,10 +14,15 @@ pub(super) struct Query {
     pub skip: usize,
     /// The service whose details are open.
     pub service: Option<String>,
+    /// A service, for all that are in the same state.
+    pub like: Option<String>,
+    /// Services in the same state share a row, unless the viewer searches.
+    pub is_grouped: bool,
+    pub has_all_incidents: bool,
 }
 
 impl Query {
-    /// Reads `filter=…&skip=…&service=…`. Returns why it cannot.
+    /// Reads a query such as `filter=…&skip=…`. Returns why it cannot.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let mut query = Self::default();
         for (key, value) in text.split('&').filter_map(|pair| pair.split_once('=')) {
@@ -34,10 +39,17 @@ impl Query {
                         .map_err(|_| "skip must be a number from 0.\n")?
                 }
                 "service" => query.service = Some(value),
+                "like" => query.like = Some(value),
+                "grouped" => query.is_grouped = true,
+                "incidents" => query.has_all_incidents = true,
                 _ => {}
             }
         }
         Ok(query)
+    }
+
+    pub fn is_for_all(&self) -> bool {
+        self.words.is_empty() && self.service.is_none() && self.like.is_none()
     }
 
     /// Whether a service with these keywords has all words. An address counts only as a whole: 192.0.2.1 is not 192.0.2.10.

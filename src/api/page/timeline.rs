@@ -1,12 +1,9 @@
-//! What happened: switches, verdicts, and what people did.
-
-use std::collections::BTreeMap;
+//! What happened: switches, outages, and what people did. Each has the wall time that was logged with it.
 
 use serde::Serialize;
 
 use crate::convert;
-use quorate_leader::VerdictChange;
-use quorate_rules::{AuditEntry, AuditOutcome, LogTime, ServiceName, Stamp};
+use quorate_rules::{AuditEntry, AuditOutcome, ServiceName, Stamp, name_some};
 use quorate_telling::{ClusterState, describe_switch};
 
 /// How many events the page shows at most.
@@ -27,41 +24,15 @@ pub(super) struct Event {
 /// When something happened.
 #[derive(Serialize)]
 pub(super) struct Time {
-    log_ms: u64,
-    /// The time of day. `None` where only log time is known.
-    wall_ms: Option<u64>,
+    wall_ms: u64,
 }
 
-/// Switches, verdicts and what people did, the newest first. `only` leaves out what concerns other services.
-pub(super) fn events(
-    state: &ClusterState,
-    changes: &[VerdictChange],
-    only: Option<&ServiceName>,
-    limit: usize,
-) -> Vec<Event> {
+/// The newest first. `only` leaves out what concerns other services.
+pub(super) fn events(state: &ClusterState, only: Option<&ServiceName>, limit: usize) -> Vec<Event> {
     let is_wanted = |name: &ServiceName| only.is_none_or(|only| only == name);
     let mut switches = vec![];
-    let mut changes: BTreeMap<_, _> = changes
-        .iter()
-        .filter(|it| is_wanted(&it.service))
-        .map(|it| {
-            (
-                (it.at, it.service.clone(), it.region.clone(), it.is_down),
-                Some(it.wall),
-            )
-        })
-        .collect();
     for (name, service) in state.services().iter().filter(|(name, _)| is_wanted(name)) {
         switches.extend(service.switches().take(limit).map(|switch| (name, switch)));
-        // A node that has just started knows no earlier changes than these.
-        for region in service.config().regions.iter().map(|region| &region.name) {
-            let (up, down) = (service.up_since(region), service.down_since(region));
-            if let Some(at) = down.or(up) {
-                changes
-                    .entry((at, name.clone(), region.clone(), down.is_some()))
-                    .or_default();
-            }
-        }
     }
 
     // Only those that can be shown are put into words.
@@ -83,29 +54,7 @@ pub(super) fn events(
             command: Some(format!("quoratectl switch show {name} {}", switch.epoch)),
         });
     }
-    // Log time 0 marks a region that was never down. That is not an event.
-    for ((at, service, region, is_down), wall_ms) in changes
-        .into_iter()
-        .filter(|(key, _)| key.0 > LogTime::default())
-        .rev()
-        .take(limit)
-    {
-        let change = if is_down {
-            "went down"
-        } else {
-            "can serve again"
-        };
-        events.push(Event {
-            at: Time {
-                log_ms: at.0,
-                wall_ms,
-            },
-            text: format!("{service}: {region} {change}"),
-            service: Some(service),
-            by: None,
-            command: None,
-        });
-    }
+    events.extend(outages(state, only, limit));
     let is_new = |entry: &&AuditEntry| {
         // Switches are in the list already.
         entry.outcome == AuditOutcome::Done && !["switch", "abort"].contains(&entry.action.word())
@@ -145,16 +94,44 @@ pub(super) fn events(
             command: None,
         });
     }
-    events.sort_by_key(|event| std::cmp::Reverse(event.at.log_ms));
+    events.sort_by_key(|event| std::cmp::Reverse(event.at.wall_ms));
     events.truncate(limit);
+    events
+}
+
+/// The beginnings and the ends of the newest incidents.
+fn outages(state: &ClusterState, only: Option<&ServiceName>, limit: usize) -> Vec<Event> {
+    let mut events = vec![];
+    let incidents = state.incidents().iter().rev();
+    let incidents = incidents.filter_map(|(id, incident)| Some((id, incident.narrowed_to(only)?)));
+    for (id, incident) in incidents.take(limit) {
+        let servers = incident.dead_servers();
+        let (what, end) = if servers.is_empty() {
+            (incident.region.to_string(), "can serve again")
+        } else {
+            (
+                format!("{} in {}", name_some(servers, 2), incident.region),
+                "has no users or is back",
+            )
+        };
+        let whose = name_some(incident.services.keys(), 2);
+        let event = |wall_ms, change: &str| Event {
+            at: Time { wall_ms },
+            service: only.cloned(),
+            text: format!("{whose}: {what} {change}"),
+            by: None,
+            command: Some(format!("quoratectl history incidents {id}")),
+        };
+        events.push(event(incident.began().wall, "went down"));
+        events.extend(incident.ended().map(|ended| event(ended.wall, end)));
+    }
     events
 }
 
 impl From<Stamp> for Time {
     fn from(stamp: Stamp) -> Self {
         Self {
-            log_ms: stamp.at.0,
-            wall_ms: Some(stamp.wall),
+            wall_ms: stamp.wall,
         }
     }
 }

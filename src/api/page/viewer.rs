@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{RawQuery, State};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
@@ -16,8 +16,9 @@ use super::checks::{self, AllChecks};
 use super::details::ServicePart;
 use super::overview::Overview;
 use super::query::Query;
-use super::{INTERVAL, clock, event_stream, json, timeline};
+use super::{INTERVAL, clock, cookie, event_stream, incidents, json, timeline};
 use crate::cluster::Cluster;
+use crate::operations::sign_in::Visitor;
 use crate::reads::{compute, survey};
 use crate::view::NodeView;
 use quorate_rules::printable;
@@ -53,9 +54,8 @@ impl Shared {
         {
             return overview.clone();
         }
-        let copy = || (NodeView::of(&*self.cluster), self.cluster.verdict_changes());
-        let overview =
-            Arc::new(survey(copy, |(view, changes)| Overview::new(&view, &changes)).await);
+        let copy = || NodeView::of(&*self.cluster);
+        let overview = Arc::new(survey(copy, |view| Overview::new(&view)).await);
         *last = Some((overview.clone(), Instant::now() + overview.lifetime()));
         overview
     }
@@ -81,6 +81,8 @@ impl Shared {
 struct Viewer {
     shared: Arc<Shared>,
     query: Query,
+    /// That of a browser which has signed in.
+    token: Option<String>,
     checks: Option<watch::Receiver<Arc<AllChecks>>>,
     /// The parts as the browser has them.
     sent: BTreeMap<&'static str, String>,
@@ -89,12 +91,16 @@ struct Viewer {
 pub(super) async fn events(
     State(shared): State<Arc<Shared>>,
     RawQuery(query): RawQuery,
+    headers: HeaderMap,
 ) -> Response {
     let query = match Query::parse(&query.unwrap_or_default()) {
         Ok(query) => query,
         Err(why) => return (StatusCode::BAD_REQUEST, why).into_response(),
     };
+    let mut tokens = cookie::tokens(&headers);
+    let token = tokens.find(|token| Visitor::of(&*shared.cluster, token).is_some());
     let viewer = Viewer {
+        token: token.map(str::to_owned),
         shared,
         query,
         checks: None,
@@ -136,27 +142,47 @@ impl Viewer {
             ("summary", overview.summary.clone()),
             ("grid", json(&overview.grid(&self.query))),
             ("timeline", overview.timeline.clone()),
+            ("incidents", overview.incidents.clone()),
+            ("remedies", overview.remedies.clone()),
+            ("visitor", json(&self.visitor())),
             ("service", "null".to_owned()),
         ]);
-        cluster.with_state(&mut |state, read| {
-            parts.insert("now", json(&clock::now(state, read)));
-        });
-        let (Some(name), Some(checks)) = (overview.opened(&self.query), &self.checks) else {
+        let opened = overview.opened(&self.query);
+        let (state, read) = cluster.copy();
+        parts.insert("now", json(&clock::now(&state, read)));
+        if opened.is_some() || self.query.has_all_incidents {
+            let limit = if self.query.has_all_incidents {
+                usize::MAX
+            } else {
+                incidents::NEWEST
+            };
+            parts.insert("incidents", json(&incidents::list(&state, opened, limit)));
+        }
+        let service = opened.and_then(|name| state.services().get(name));
+        let (Some(service), Some(checks)) = (service, &self.checks) else {
             return parts;
         };
 
         let checks = checks.borrow().clone();
-        let changes = cluster.verdict_changes();
-        cluster.with_state(&mut |state, _| {
-            let Some(service) = state.services().get(name) else {
-                return;
-            };
-            let events = timeline::events(state, &changes, Some(name), timeline::LONGEST);
-            let details = ServicePart::new(state, service, &overview.node_findings);
-            parts.insert("service", json(&details));
-            parts.insert("checks", json(&checks::of_service(state, service, &checks)));
-            parts.insert("timeline", json(&events));
-        });
+        let events = timeline::events(&state, opened, timeline::LONGEST);
+        let details = ServicePart::new(&state, service, &overview.node_findings);
+        parts.insert("service", json(&details));
+        parts.insert(
+            "checks",
+            json(&checks::of_service(&state, service, &checks)),
+        );
+        parts.insert("timeline", json(&events));
         parts
+    }
+
+    /// Who has signed in.
+    fn visitor(&self) -> Option<serde_json::Value> {
+        let visitor = Visitor::of(&*self.shared.cluster, self.token.as_ref()?)?;
+        Some(serde_json::json!({
+            "name": visitor.caller.name(),
+            "role": visitor.caller.role(),
+            "may_act": visitor.may_act(),
+            "until": visitor.until,
+        }))
     }
 }

@@ -12,7 +12,7 @@ use self::row::{Health, Role, Row, abridge};
 use crate::findings::{is_own_disk_at_fault, is_provider_at_fault};
 use crate::node_findings::NodeFindings;
 use quorate_rules::RegionName;
-use quorate_telling::{ClusterState, Condition, Finding, FindingKind, Severity};
+use quorate_telling::{ClusterState, Condition, Finding, FindingKind, Severity, Situation};
 
 /// How many conditions the sentence names.
 const NAMED_CONDITIONS: usize = 3;
@@ -23,6 +23,10 @@ const REGIONS: usize = 12;
 pub(crate) struct Summary<'r> {
     pub level: Severity,
     pub sentence: String,
+    /// These three are the [`Situation`].
+    pub users: String,
+    pub outlook: Option<String>,
+    pub next_step: String,
     /// The worst first.
     conditions: Vec<Count>,
     regions: BTreeMap<&'r RegionName, Totals>,
@@ -51,7 +55,7 @@ struct Totals {
 
 impl<'r> Summary<'r> {
     /// `rows` are in the order of their conditions.
-    pub fn new(rows: &'r [Row], node_findings: &NodeFindings) -> Self {
+    pub fn new(state: &ClusterState, rows: &'r [Row], node_findings: &NodeFindings) -> Self {
         let NodeFindings {
             members,
             of_cluster,
@@ -102,7 +106,16 @@ impl<'r> Summary<'r> {
         let of_services = rows
             .first()
             .map_or(Severity::Calm, |worst| worst.condition.severity());
+        let Situation {
+            users,
+            outlook,
+            next_step,
+            ..
+        } = situation(state, rows, node_findings);
         Self {
+            users,
+            outlook,
+            next_step,
             level: of_cluster
                 .iter()
                 .map(Finding::severity)
@@ -114,11 +127,28 @@ impl<'r> Summary<'r> {
     }
 }
 
-/// The level and the sentence at the top of the page and of `status`.
-pub(crate) fn headline(state: &ClusterState, node_findings: &NodeFindings) -> (Severity, String) {
-    let rows = read_rows(state, node_findings);
-    let summary = Summary::new(&rows, node_findings);
-    (summary.level, summary.sentence)
+/// What users get, and whether a person must act.
+fn situation(state: &ClusterState, rows: &[Row], node_findings: &NodeFindings) -> Situation {
+    let NodeFindings {
+        members,
+        of_cluster,
+        ..
+    } = node_findings;
+    if node_findings.has_quorum() {
+        let prospects: Vec<_> = rows.iter().map(|row| row.prospect.clone()).collect();
+        return Situation::new(&prospects, of_cluster, state.moment().wall);
+    }
+    let is_retired = of_cluster.iter().any(|it| it.kind == FindingKind::RETIRED);
+    let demand = if is_retired || is_own_disk_at_fault(members) {
+        "ask another node"
+    } else {
+        "ask another node. If none has a quorum, nothing fails over until most nodes are back"
+    };
+    let failing = rows
+        .iter()
+        .filter(|row| row.condition == Condition::Failing);
+    let failing: Vec<_> = failing.map(|row| &row.name).collect();
+    Situation::without_quorum(&failing, demand)
 }
 
 /// The worst first.
@@ -138,7 +168,7 @@ fn totals(rows: &[Row]) -> Vec<(&RegionName, Totals)> {
         let totals = regions.entry(&cell.name).or_default();
         totals.services += 1;
         totals.is_drained |= cell.is_drained;
-        totals.harms_users |= cell.role == Role::Active && cell.health == Health::Down;
+        totals.harms_users |= cell.harms_users;
         totals.active += usize::from(cell.role == Role::Active);
         totals.down += usize::from(cell.health == Health::Down);
         totals.fenced += usize::from(cell.health == Health::Down && cell.is_fenced);
@@ -156,6 +186,10 @@ fn describe_regions(regions: &[(&RegionName, Totals)], worst: &[Row]) -> Option<
                 .regions
                 .iter()
                 .filter(|cell| named.contains(&&cell.name));
+            // A region without users explains no errors.
+            if row.regions.iter().any(|cell| cell.harms_users) {
+                return own.any(|cell| cell.harms_users);
+            }
             own.any(|cell| cell.health == Health::Down || cell.is_drained)
         };
         if worst.iter().all(has_one) { ':' } else { ';' }
@@ -204,7 +238,13 @@ fn describe_services(groups: &[&[Row]], total: usize) -> String {
             1 => name.to_string(),
             count => format!("{count} services"),
         };
-        clauses.push(format!("{subject} {}", condition.predicate(group.len())));
+        let mut clause = format!("{subject} {}", condition.predicate(group.len()));
+        if *condition == Condition::DeadServer {
+            let cells = group.iter().flat_map(|row| &row.regions);
+            let regions = cells.filter(|cell| cell.harms_users).map(|cell| &cell.name);
+            clause += &format!(" in {}", abridge(regions));
+        }
+        clauses.push(clause.trim_end_matches(" in ").to_owned());
     }
     if clauses.is_empty() {
         return "Quorate has no service yet".to_owned();

@@ -1,14 +1,17 @@
 //! One service in the overview: its condition, its regions, and its availability.
 
 use std::collections::BTreeSet;
+use std::hash::Hash;
 use std::time::Duration;
 
 use serde::Serialize;
 
 use super::wording::{Readiness, reason};
 use crate::node_findings::{NodeFindings, OwnProbes};
-use quorate_rules::{Region, RegionName, ServiceName, ServiceState, Switch, Verdict, abbreviate};
-use quorate_telling::{Availability, ClusterState, Condition, Finding};
+use quorate_rules::{
+    Region, RegionName, ServiceName, ServiceState, Stamp, Switch, Verdict, abbreviate,
+};
+use quorate_telling::{Availability, ClusterState, Condition, Finding, Prospect};
 
 const DAY: Duration = Duration::from_hours(24);
 const DAYS: u32 = 7;
@@ -20,13 +23,13 @@ pub(crate) struct Row {
     pub name: ServiceName,
     /// The names of its records.
     record: String,
-    /// What they answer. During a switch, that is the old value until every nameserver has the new one.
+    /// What they answer. During a switch, that is the old value until a nameserver has the new one.
     address: String,
     pub condition: Condition,
     /// The reason for the condition.
     note: String,
     readiness: Readiness,
-    /// When traffic last moved, in log time.
+    /// When DNS last followed a switch, in ms since 1970. `None` while it has not followed the newest one.
     moved_ms: Option<u64>,
     pub regions: Vec<Cell>,
     availability: Week,
@@ -35,6 +38,11 @@ pub(crate) struct Row {
     pub keywords: String,
     #[serde(skip)]
     pub is_deploying: bool,
+    #[serde(skip)]
+    pub prospect: Prospect,
+    /// The kind and the subject of the finding behind the note.
+    #[serde(skip)]
+    reason: Option<(&'static str, String)>,
 }
 
 /// One region of the service.
@@ -48,6 +56,9 @@ pub(crate) struct Cell {
     percent: Option<u8>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_drained: bool,
+    /// Users get errors from it.
+    #[serde(skip)]
+    pub harms_users: bool,
     /// If it is down, a fence explains that.
     #[serde(skip)]
     pub is_fenced: bool,
@@ -59,7 +70,7 @@ pub(crate) struct Cell {
     own: Option<OwnProbes>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Health {
     Up,
@@ -68,10 +79,13 @@ pub(crate) enum Health {
     Undecided,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Role {
+    /// DNS answers it.
     Active,
+    /// The decision in effect gives it traffic, and DNS does not answer it.
+    Next,
     Standby,
 }
 
@@ -92,47 +106,79 @@ impl Row {
             .first()
             .map_or(Condition::Fine, |worst| worst.condition);
 
+        let answered = state.answered_regions(service);
         let regions = config.regions.iter().zip(service.endpoints());
         let regions = regions.map(|(region, endpoints)| {
-            Cell::new(state, service, region, node_findings.own_probes(endpoints))
+            let name = &region.name;
+            let is_about = |finding: &Finding| finding.subject == name.as_str();
+            let mut cell = Cell::new(state, service, region, node_findings.own_probes(endpoints));
+            cell.harms_users = findings
+                .iter()
+                .any(|it| it.harm().is_some() && is_about(it));
+            if answered.contains(&name) {
+                cell.role = Role::Active;
+            }
+            cell
         });
-        let last_move = service
-            .switches()
-            .filter(|switch| switch.moves_traffic() && has_arrived(switch))
-            .find_map(Switch::took_effect);
-
-        let answers = match state.earlier_placement(service) {
-            Some(earlier) => earlier.answers(config),
-            None => service.wanted_answers(),
-        };
-        let values = answers.iter().flat_map(|(_, answer)| &answer.values);
+        let mut switches = service.switches();
+        let last_move = switches.find(|it| it.moves_traffic() && it.took_effect().is_some());
+        // The finding of the cluster that explains a condition stands above, so that one lost node is one line.
+        let cause = findings
+            .iter()
+            .find(|finding| finding.condition == condition && finding.explained_by.is_none());
         Self {
             name: config.name.clone(),
             record: abridge(config.records.iter().map(|record| &record.name)),
-            address: abridge(values),
+            address: address(state, service),
             condition,
-            note: note(&findings, condition),
+            note: abbreviate(&cause.map(reason).unwrap_or_default(), NOTE_LIMIT),
+            reason: cause.map(|finding| (finding.kind.word(), finding.subject.clone())),
+            prospect: state.prospect(service, &findings),
             readiness: Readiness::of(&findings).0,
-            moved_ms: last_move.map(|stamp| stamp.at.0),
+            moved_ms: last_move.and_then(arrival).map(|stamp| stamp.wall),
             regions: regions.collect(),
             availability: Week::new(state, service),
             keywords: keywords(service, condition),
             is_deploying: service.deploying_since().is_some(),
         }
     }
+
+    /// Services are in the same state if this is equal.
+    pub fn likeness(&self) -> impl Eq + Hash {
+        let cell = |it: &Cell| {
+            (
+                it.name.clone(),
+                it.health,
+                it.role,
+                it.is_drained,
+                it.percent,
+                it.dropped.clone(),
+            )
+        };
+        let cells: Vec<_> = self.regions.iter().map(cell).collect();
+        (
+            self.condition.word(),
+            self.readiness as u8,
+            self.reason.clone(),
+            cells,
+        )
+    }
 }
 
-/// Whether users get what a switch has decided, as far as Quorate can see.
-fn has_arrived(switch: &Switch) -> bool {
-    switch.answered().is_some() || switch.without_records
+/// When users could get what a switch has decided, as far as Quorate can see.
+fn arrival(switch: &Switch) -> Option<Stamp> {
+    switch
+        .answered()
+        .or(switch.took_effect().filter(|_| switch.without_records))
 }
 
-/// Empty if a finding of the cluster gives the reason, so that one lost node is one line.
-fn note(findings: &[Finding], condition: Condition) -> String {
-    let own = findings
-        .iter()
-        .find(|finding| finding.condition == condition && finding.explained_by.is_none());
-    abbreviate(&own.map(reason).unwrap_or_default(), NOTE_LIMIT)
+fn address(state: &ClusterState, service: &ServiceState) -> String {
+    let known = abridge(state.answered_values(service).iter());
+    match (service.has_foreign_values(), known.is_empty()) {
+        (false, _) => known,
+        (true, true) => "somebody else's value".to_owned(),
+        (true, false) => format!("{known}, and somebody else's value"),
+    }
 }
 
 /// `a`, `a and b`, or `a and 2 more`.
@@ -182,8 +228,9 @@ impl Cell {
         Self {
             name: name.clone(),
             health,
+            harms_users: false,
             role: if placement.is_some() {
-                Role::Active
+                Role::Next
             } else {
                 Role::Standby
             },

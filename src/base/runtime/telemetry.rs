@@ -222,12 +222,14 @@ impl io::Write for EventWriter {
 }
 
 /// The configured level is for Quorate alone. Dependencies log warnings, and openraft errors: it warns of an absent peer at every
-/// heartbeat, and `raft/network.rs` logs that once. It also calls it an error when a node stops in order.
+/// heartbeat, and `raft/network.rs` logs that once. It also calls it an error when a call meets a node that stops in order.
+/// The caller gets that error too, and a failure of consensus itself has a line of its own.
 fn filter(environment: Option<&str>, level: Level) -> Result<Targets, ParseError> {
     match environment.filter(|directives| !directives.trim().is_empty()) {
         Some(directives) => directives.parse(),
         None => {
-            format!("warn,openraft=error,openraft::raft::stream_append=off,quorate={level}").parse()
+            let at_a_stop = "openraft::raft=off,openraft::core::heartbeat=off";
+            format!("warn,openraft=error,{at_a_stop},quorate={level}").parse()
         }
     }
 }

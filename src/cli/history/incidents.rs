@@ -6,7 +6,7 @@ use super::{moment, post_mortem};
 use crate::verdict::age;
 use quorate_client::connect::{Histories, Kind, Session};
 use quorate_client::failure::{Exit, Failure};
-use quorate_client::output::{Screen, ms, table};
+use quorate_client::output::{Screen, table};
 use quorate_proto::v1;
 
 /// Which incidents.
@@ -74,7 +74,7 @@ fn describe(incidents: &[v1::Incident]) -> String {
             incident.id.to_string(),
             post_mortem::subject(incident),
             post_mortem::utc(incident.began_at.as_ref()),
-            format!("{}{goes_on}", ms(incident.duration_ms)),
+            format!("{}{goes_on}", post_mortem::length(incident)),
             incident.services.to_string(),
             post_mortem::affected(incident.affected_ms, incident.affects_users),
         ]

@@ -1,6 +1,7 @@
 //! `quoratectl history`: what happened, and what another policy would have done.
 
 mod audit;
+mod availability;
 pub mod evidence;
 mod export;
 mod incidents;
@@ -32,6 +33,8 @@ use quorate_rules::millis;
 pub enum Command {
     /// Lists outages and how long users were affected, or prints one as Markdown
     Incidents(incidents::Arguments),
+    /// The availability of each service, with planned work apart. It also takes `-o csv`
+    Availability(availability::Arguments),
     /// Who changed what, the newest first
     Audit(audit::Arguments),
     /// Saves the evidence of finished switches, which anybody can verify without a cluster
@@ -57,12 +60,16 @@ pub struct Bounds {
 
 pub async fn run(
     command: Command,
+    is_csv: bool,
     connection: connect::Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     match command {
         Command::Incidents(arguments) => {
             incidents::run(arguments, &connection.session()?, screen).await
+        }
+        Command::Availability(arguments) => {
+            availability::run(arguments, is_csv, &connection.session()?, screen).await
         }
         Command::Audit(arguments) => audit::run(arguments, &connection.session()?, screen).await,
         Command::Evidence(export) => evidence::export(export, &connection.session()?, screen).await,

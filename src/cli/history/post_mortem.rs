@@ -124,6 +124,14 @@ fn causes(impacts: &[IncidentImpact]) -> String {
     text
 }
 
+/// The time between waves is no part of it.
+pub(super) fn length(incident: &Incident) -> String {
+    match incident.waves {
+        0 | 1 => ms(incident.duration_ms),
+        waves => format!("{} in {waves} waves", ms(incident.down_ms)),
+    }
+}
+
 fn overview(incident: &Incident, impacts: &[IncidentImpact]) -> String {
     let worst = impacts.iter().max_by_key(|impact| impact.affected_ms);
     let caches = if worst.is_some_and(|impact| impact.ttl_seconds.is_none()) {
@@ -132,7 +140,7 @@ fn overview(incident: &Incident, impacts: &[IncidentImpact]) -> String {
         "the TTL included"
     };
     let began = utc(incident.began_at.as_ref());
-    let lasted = ms(incident.duration_ms);
+    let lasted = length(incident);
     let mut lines = vec![if incident.ended_at.is_some() {
         format!("* The outage began at {began}, and lasted {lasted}. All times are UTC.\n")
     } else {
@@ -353,7 +361,7 @@ fn describe(decision: &IncidentDecision) -> String {
         }
         _ if decision.without_effect => " (pending: traffic moves after its steps)",
         SwitchStatus::Written | SwitchStatus::Superseded if lacks_only_steps => " (steps are left)",
-        SwitchStatus::Simulated => " (only observed: nothing was written)",
+        SwitchStatus::Simulated => " (simulated: nothing was written)",
         SwitchStatus::Superseded => " (replaced before all nameservers had it)",
         SwitchStatus::Authorised => " (not written yet)",
         SwitchStatus::Written => " (not at all nameservers yet)",
@@ -507,7 +515,7 @@ fn services(impacts: &[IncidentImpact]) -> String {
         let users = (impact.affected_ms > 0).then_some((impact.affects_users, impact.is_partial));
         let fate = (
             users,
-            impact.ttl_seconds,
+            impact.set_ttl_seconds.or(impact.ttl_seconds),
             course(impact),
             waves::causes(impact),
         );
@@ -546,9 +554,15 @@ fn row_of_services(group: &[&IncidentImpact]) -> [String; 5] {
     if worst.is_partial && worst.affected_ms > 0 {
         users += " (some users: the records had live addresses too)";
     }
-    let ttl = match worst.ttl_seconds {
-        Some(ttl) => ms(u64::from(ttl) * 1_000),
-        None => "not known, and not included".to_owned(),
+    let time = |seconds: u32| ms(u64::from(seconds) * 1_000);
+    let ttl = match (worst.ttl_seconds, worst.set_ttl_seconds) {
+        (Some(left), Some(set)) => format!(
+            "{}, but resolvers could keep an earlier answer for {}",
+            time(set),
+            time(left)
+        ),
+        (Some(ttl), None) => time(ttl),
+        (None, _) => "not known, and not included".to_owned(),
     };
     let is_one_probe = group.iter().all(|impact| impact.reason == worst.reason);
     let causes = waves::causes(worst);

@@ -1,17 +1,18 @@
 //! The mails that a server has put off for single recipients, as with greylisting.
 //!
-//! The channel's queue goes on meanwhile, because one full mailbox must not keep an alarm from the others. So these mails are only in
-//! the memory of the node that sent them.
+//! The channel's queue goes on meanwhile, because one full mailbox must not keep an alarm from the others. So only the node that sent
+//! these mails has them, in memory and in its [`spool`].
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use lettre::Address;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::{Mailer, smtp::Rejection};
+use super::{Mailer, smtp::Rejection, spool};
 use crate::SendError;
 
 /// The first pause before a mail is sent again, and the longest.
@@ -24,15 +25,19 @@ const MAILS_LIMIT: usize = 100;
 struct Waiting {
     mail: Arc<[u8]>,
     since: Instant,
+    file: Option<PathBuf>,
 }
 
-/// A recipient is in it for as long as a task sends its mails.
 #[derive(Default)]
-pub(super) struct Backlog(Mutex<BTreeMap<Address, VecDeque<Waiting>>>);
+pub(super) struct Backlog {
+    /// A recipient is in it for as long as a task sends its mails.
+    queues: Mutex<BTreeMap<Address, VecDeque<Waiting>>>,
+    spool: OnceLock<PathBuf>,
+}
 
 impl Backlog {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Address, VecDeque<Waiting>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn has_mail_for(&self, recipient: &Address) -> bool {
@@ -40,17 +45,14 @@ impl Backlog {
     }
 
     /// Returns whether it is the first one.
-    fn add(&self, recipient: &Address, mail: Arc<[u8]>) -> bool {
+    fn add(&self, recipient: &Address, waiting: Waiting) -> bool {
         let mut all = self.lock();
         let is_first = !all.contains_key(recipient);
         let mails = all.entry(recipient.clone()).or_default();
-        mails.push_back(Waiting {
-            mail,
-            since: Instant::now(),
-        });
+        mails.push_back(waiting);
         if mails.len() > MAILS_LIMIT {
             // The first one may be on its way.
-            mails.remove(1);
+            spool::remove(mails.remove(1).and_then(|it| it.file).as_deref());
             warn!(%recipient, "a recipient misses a notice: too many wait for it");
         }
         is_first
@@ -60,7 +62,7 @@ impl Backlog {
     fn advance(&self, recipient: &Address) -> Option<Waiting> {
         let mut all = self.lock();
         let mails = all.get_mut(recipient)?;
-        mails.pop_front();
+        spool::remove(mails.pop_front().and_then(|it| it.file).as_deref());
         let next = mails.front().cloned();
         if next.is_none() {
             all.remove(recipient);
@@ -72,9 +74,34 @@ impl Backlog {
 impl Mailer {
     /// Sends a mail to one recipient later, after those that wait already.
     pub(super) fn put_off(&self, recipient: Address, mail: Arc<[u8]>) {
-        if self.backlog.add(&recipient, mail.clone()) {
-            let since = Instant::now();
-            tokio::spawn(self.clone().catch_up(recipient, Waiting { mail, since }));
+        let directory = self.backlog.spool.get();
+        let file = directory.and_then(|directory| spool::write(directory, &recipient, &mail));
+        self.enqueue(recipient, mail, file);
+    }
+
+    /// Also sends the mails that an earlier process has left there, to those who are still recipients.
+    pub(crate) fn keep_backlog_in(&self, directory: PathBuf) {
+        for (file, recipient, mail) in spool::read(self.backlog.spool.get_or_init(|| directory)) {
+            if self.recipients().any(|known| known == recipient) {
+                self.enqueue(recipient, mail, Some(file));
+            } else {
+                spool::remove(Some(&file));
+            }
+        }
+    }
+
+    /// For a mailer that replaces another, whose tasks go on with their mails.
+    pub(crate) fn keep_backlog_beside(&self, other: &Self) {
+        if let Some(directory) = other.backlog.spool.get() {
+            self.backlog.spool.get_or_init(|| directory.clone());
+        }
+    }
+
+    fn enqueue(&self, recipient: Address, mail: Arc<[u8]>, file: Option<PathBuf>) {
+        let since = Instant::now();
+        let waiting = Waiting { mail, since, file };
+        if self.backlog.add(&recipient, waiting.clone()) {
+            tokio::spawn(self.clone().catch_up(recipient, waiting));
         }
     }
 

@@ -7,11 +7,9 @@ use time::macros::format_description;
 
 use super::MailSettings;
 use crate::Message;
-use crate::text::shorten;
-use quorate_rules::ClusterId;
-
-/// How much of the text is in the subject, in bytes.
-const SUBJECT_LIMIT: usize = 160;
+use crate::message::Alert;
+use crate::target::details;
+use quorate_rules::{ClusterId, Priority};
 
 pub(super) fn mail(
     settings: &MailSettings,
@@ -24,9 +22,19 @@ pub(super) fn mail(
         HeaderValue::new(HeaderName::new_from_ascii_str(name), value.to_owned())
     };
 
+    let alert = message.alert(cluster);
+    // The first header is that of RFC 2156, and many programs read only the second.
+    let (importance, priority) = match alert.priority {
+        Priority::Act | Priority::Watch => ("high", "1"),
+        Priority::Later | Priority::Good => ("normal", "3"),
+        Priority::Info => ("low", "5"),
+    };
     let mut mail = lettre::Message::builder()
         .from(from.clone())
-        .subject(subject(cluster, message))
+        // A mail program would decode `=?utf-8?q?=0A?=` in the text of others (RFC 2047).
+        .subject(alert.title.replace("=?", "= "))
+        .raw_header(header("Importance", importance))
+        .raw_header(header("X-Priority", priority))
         .message_id(Some(id(&message.key)))
         // Nobody reads an automatic reply (RFC 3834).
         .raw_header(header("Auto-Submitted", "auto-generated"))
@@ -41,18 +49,22 @@ pub(super) fn mail(
             .references(id(&message.subject));
     }
     Ok(mail
-        .singlepart(SinglePart::plain(body(cluster, message)))?
+        .singlepart(SinglePart::plain(body(cluster, message, &alert)))?
         .formatted())
 }
 
-fn subject(cluster: &ClusterId, message: &Message) -> String {
-    // A mail program would decode `=?utf-8?q?=0A?=` in the text of others (RFC 2047).
-    let line = message.to_string().replace("=?", "= ?");
-    format!("[{cluster}] {}", shorten(&line, SUBJECT_LIMIT))
-}
-
-fn body(cluster: &ClusterId, message: &Message) -> String {
-    let mut body = format!("{message}\n\nCluster: {cluster}\n");
+/// The lines come first, because a phone shows the beginning below the subject.
+fn body(cluster: &ClusterId, message: &Message, alert: &Alert) -> String {
+    let mut lines = alert.lines.clone();
+    if lines.is_empty() {
+        lines.push(alert.title.clone());
+    }
+    lines.extend(message.link.clone());
+    let mut body = format!(
+        "{}\n{}\n\nCluster: {cluster}\n",
+        lines.join("\n"),
+        details(message)
+    );
     if let Some(service) = &message.service {
         body += &format!("Service: {service}\n");
     }

@@ -4,6 +4,7 @@ mod backlog;
 mod compose;
 mod settings;
 mod smtp;
+mod spool;
 
 use std::sync::Arc;
 use std::{fmt, thread};

@@ -23,7 +23,7 @@ use crate::log::revocation::Holder;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName, Site};
 use crate::model::record::{DomainName, Record};
 use crate::model::stamp::Stamp;
-use crate::model::text::{human_duration, join};
+use crate::model::text::{human_duration, name_some};
 use crate::model::version::Version;
 use crate::writer::commands::WatchdogCommand;
 use crate::writer::roster::FencePause;
@@ -33,6 +33,9 @@ pub const AUDIT_LIMIT: usize = 1000;
 
 /// The longest reason of an outcome, in bytes.
 const REASON_LIMIT: usize = 500;
+
+/// How many services the details of an entry name. A search for any other still finds the entry.
+const NAMED_SERVICES: usize = 15;
 
 /// The person who asked, by certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -193,6 +196,8 @@ pub enum AuditAction {
         /// The service; `None` for all.
         service: Option<ServiceName>,
     },
+    /// Sign a browser in, so that it can act on the status page.
+    SignIn,
 }
 
 /// How an action ended.
@@ -426,6 +431,7 @@ impl AuditAction {
                 WatchdogCommand::Forget(_) => "forget-watchdog",
             },
             Self::DeleteFences { .. } => "delete-fences",
+            Self::SignIn => "sign-in",
             Self::TakeVersion(_) => "take-version",
             Self::Revoke { holder, .. } if holder.is_next_version() => "hold-version",
             Self::Revoke { .. } => "revoke",
@@ -465,6 +471,7 @@ impl AuditAction {
             | Self::Undrain { .. }
             | Self::UndrainServer { .. }
             | Self::FreezeSeveral { .. }
+            | Self::SignIn
             | Self::Reinstate { .. } => None,
         }
     }
@@ -502,6 +509,7 @@ impl AuditAction {
             | Self::UndrainServer { .. }
             | Self::WatchdogCommand { .. }
             | Self::FinishDeploy { .. }
+            | Self::SignIn
             | Self::Reinstate { .. } => "",
         }
     }
@@ -561,10 +569,15 @@ impl fmt::Display for AuditAction {
             }
             Self::FreezeSeveral {
                 services, lasts, ..
-            } => write!(f, "{} for {}", name_some(services), human_duration(*lasts)),
+            } => write!(
+                f,
+                "{} for {}",
+                name_some(services, NAMED_SERVICES),
+                human_duration(*lasts)
+            ),
             Self::FinishDeploy { services } => {
                 if services.len() > 1 {
-                    write!(f, "{} ", name_some(services))?;
+                    write!(f, "{} ", name_some(services, NAMED_SERVICES))?;
                 }
                 f.write_str("once the application is up, or has had its time to start")
             }
@@ -581,6 +594,7 @@ impl fmt::Display for AuditAction {
                 ..
             } => write!(f, "{step} of epoch {epoch}"),
             Self::Intervene { epoch, .. } => write!(f, "epoch {epoch}"),
+            Self::SignIn => f.write_str("a browser, to the status page"),
             Self::Membership(change) => change.fmt(f),
             Self::TestProvider(record) => record.fmt(f),
             Self::TakeVersion(version) => write!(f, "cluster version {version}"),
@@ -589,16 +603,6 @@ impl fmt::Display for AuditAction {
             }
             Self::Revoke { holder, .. } | Self::Reinstate { holder } => holder.fmt(f),
         }
-    }
-}
-
-/// `api, shop and 38 more`. A search for any of them still finds the entry.
-fn name_some(services: &BTreeSet<ServiceName>) -> String {
-    const NAMED: usize = 15;
-    let named = join(services.iter().take(NAMED), ", ");
-    match services.len().saturating_sub(NAMED) {
-        0 => named,
-        more => format!("{named} and {more} more"),
     }
 }
 

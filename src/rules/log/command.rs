@@ -20,6 +20,7 @@ use crate::log::holds::Freeze;
 use crate::log::notice::{NoticeChange, Topic};
 use crate::log::refusal::Refusal;
 use crate::log::revocation::Holder;
+use crate::log::sign_in::SignInChange;
 use crate::model::names::{Epoch, LogTime, NodeId, RegionName, ServiceName};
 use crate::model::record::{Record, RecordValue};
 use crate::model::seal::Hash;
@@ -316,6 +317,8 @@ pub enum Action {
     UndrainOwn { target: DrainTarget, by: String },
     /// Allows the leader to delete the fences of one service or of all, before that service or the cluster ends.
     ReleaseFences { service: Option<ServiceName> },
+    /// A browser signs in to the status page, or out.
+    SignIn(SignInChange),
 }
 
 impl Action {
@@ -488,6 +491,7 @@ impl Action {
             Self::ReleaseFences { service } => AuditAction::DeleteFences {
                 service: service.clone(),
             },
+            Self::SignIn(SignInChange::Redeem { .. }) => AuditAction::SignIn,
             Self::RaiseVersion(version) => AuditAction::TakeVersion(version.number),
             Self::ProviderTestStarted(record) => AuditAction::TestProvider(record.clone()),
             Self::Revoke { holder, reason, .. } => AuditAction::Revoke {

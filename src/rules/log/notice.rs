@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::log::brief::Brief;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName};
 use crate::reports::warning::WarningKind;
 
@@ -48,26 +49,41 @@ pub enum NoticeChange {
         /// The channels that get only some services, and this one among them. Each has a group of its own. From version 3 on.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         channels: Vec<String>,
+        /// From version 3 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        brief: Option<Box<Brief>>,
     },
     /// With an empty text, no message is sent.
-    Ends { topic: Topic, text: String },
+    Ends {
+        topic: Topic,
+        text: String,
+        /// From version 3 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        brief: Option<Box<Brief>>,
+    },
     /// People get a summary of the group with this number, unless the text is empty.
     Summary {
         group: u64,
         occasion: Occasion,
         text: String,
+        /// From version 3 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        brief: Option<Box<Brief>>,
     },
     /// The pager of this name has no alert of the lost cluster any more. From version 1 on.
     Swept { channel: String },
 }
 
 impl NoticeChange {
-    pub fn text(&self) -> &str {
+    /// The length of its words, in bytes.
+    pub fn length(&self) -> usize {
         match self {
-            Self::Begins { text, .. } | Self::Ends { text, .. } | Self::Summary { text, .. } => {
-                text
+            Self::Begins { text, brief, .. }
+            | Self::Ends { text, brief, .. }
+            | Self::Summary { text, brief, .. } => {
+                text.len() + brief.as_deref().map_or(0, Brief::length)
             }
-            Self::Swept { .. } => "",
+            Self::Swept { .. } => 0,
         }
     }
 }

@@ -150,6 +150,25 @@ pub fn join(items: impl IntoIterator<Item: ToString>, separator: &str) -> String
     texts.join(separator)
 }
 
+/// `a, b and c`
+pub fn name_all(items: impl IntoIterator<Item: ToString>) -> String {
+    let names: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
+    match names.split_last() {
+        Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// The first `named` items, and how many follow: `api, shop and 38 more`.
+pub fn name_some(items: impl IntoIterator<Item: ToString>, named: usize) -> String {
+    let mut items = items.into_iter();
+    let first = join(items.by_ref().take(named), ", ");
+    match items.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}
+
 /// The text without control characters, within so many bytes.
 pub(crate) fn cut(text: &str, bytes: usize) -> String {
     let mut kept: String = text

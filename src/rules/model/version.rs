@@ -216,6 +216,26 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether alerts have a title and a priority, and an outage is three of them.
+    pub fn has_briefs(self) -> bool {
+        self >= Self::V3
+    }
+
+    /// Whether a pager knows alerts by a few keys that they take in turn.
+    pub fn shares_pager_keys(self) -> bool {
+        self >= Self::V3
+    }
+
+    /// Whether an outage that follows the loss of single servers is an incident of its own.
+    pub fn separates_lost_servers(self) -> bool {
+        self >= Self::V3
+    }
+
+    /// Whether browsers can sign in to the status page.
+    pub fn has_sign_ins(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether each job of a pipeline has a freeze and a drain of its own.
     pub fn knows_deploys(self) -> bool {
         self >= Self::V3

@@ -353,6 +353,9 @@ impl State {
                 });
                 Ok(Response::Done)
             }
+            Action::SignIn(change) => {
+                Ok(Response::done_if(self.sign_ins.apply(change, stamp.wall)))
+            }
             // Only the telling acts on these.
             Action::NoticeBegins { .. }
             | Action::NoticeEnds { .. }
@@ -402,6 +405,10 @@ impl State {
                 return Err(Refusal::TooManyRevocations);
             }
             _ => {}
+        }
+        // A reinstatement must not bring back the sign-in of a stolen phone.
+        if let Holder::Person(name) = holder {
+            self.sign_ins.end_all(name);
         }
         self.revocations.push(Revocation {
             holder: holder.clone(),

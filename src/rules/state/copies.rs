@@ -158,6 +158,7 @@ impl State {
                 ..self.health
             },
             outages: Shared::default(),
+            sign_ins: Shared::default(),
             services: self.services.only(name),
             removed: select(&self.removed, [name]).into(),
             audit: Shared::default(),

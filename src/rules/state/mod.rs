@@ -31,6 +31,7 @@ use crate::log::command::Position;
 use crate::log::holds::{ClusterHolds, Drain, Freeze};
 use crate::log::refusal::Refusal;
 use crate::log::revocation::Revocation;
+use crate::log::sign_in::SignIns;
 use crate::model::names::{
     EndpointId, Epoch, Incarnation, LogTime, NodeId, RegionName, ServiceName, Site,
 };
@@ -92,6 +93,7 @@ pub struct State {
     audit: Shared<Audit>,
     /// Whose certificates are refused, the oldest revocation first.
     revocations: Shared<Vec<Revocation>>,
+    sign_ins: Shared<SignIns>,
     /// Whether this only shows the state of a cluster that still has an earlier format. Its rules are not those of `apply`.
     is_provisional: bool,
     shortcuts: Shortcuts,
@@ -200,6 +202,10 @@ impl State {
         self.revocations
             .iter()
             .filter(|revocation| !revocation.holder.is_next_version())
+    }
+
+    pub fn sign_ins(&self) -> &SignIns {
+        &self.sign_ins
     }
 
     pub fn endpoints(&self) -> &SharedMap<EndpointId, EndpointState> {

@@ -5,6 +5,7 @@ use crate::log::audit::{Actor, AuditAction, AuditOutcome};
 use crate::log::holds::Freeze;
 use crate::model::names::{Epoch, Incarnation};
 use crate::model::service::LEASE;
+use crate::model::shared::Shared;
 use crate::model::stamp::Stamp;
 use crate::service::state::ServiceState;
 use crate::state::State;
@@ -36,6 +37,8 @@ impl State {
         action: AuditAction,
     ) {
         self.incarnation = incarnation;
+        // The backup lacks the sign-ins that have ended since.
+        self.sign_ins = Shared::default();
 
         for service in self.services.values_mut() {
             service

@@ -12,6 +12,7 @@ use crate::log::audit::Audit;
 use crate::log::command::Position;
 use crate::log::holds::{ClusterHolds, Drain, Freeze};
 use crate::log::revocation::Revocation;
+use crate::log::sign_in::SignIns;
 use crate::model::names::{
     EndpointId, Incarnation, LogTime, NodeId, RegionName, ServiceName, Site,
 };
@@ -63,6 +64,8 @@ pub struct StoredState<Notices, Incidents> {
     is_provisional: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub outages: Shared<Outages>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    sign_ins: Shared<SignIns>,
 }
 
 impl State {
@@ -91,6 +94,7 @@ impl State {
             removed,
             audit,
             revocations,
+            sign_ins,
             is_provisional,
             shortcuts: _,
         } = self.clone();
@@ -115,6 +119,7 @@ impl State {
             wall,
             audit,
             revocations,
+            sign_ins,
             notices: None,
             incidents: None,
             is_provisional,
@@ -149,6 +154,7 @@ impl<Notices, Incidents> From<StoredState<Notices, Incidents>> for State {
             removed: stored.removed,
             audit: stored.audit,
             revocations: stored.revocations,
+            sign_ins: stored.sign_ins,
             is_provisional: stored.is_provisional,
             shortcuts: Shortcuts::default(),
         }

@@ -92,7 +92,7 @@ impl Roster {
         self.revision
     }
 
-    pub(crate) fn covers(&self, region: &RegionName) -> bool {
+    pub fn covers(&self, region: &RegionName) -> bool {
         self.members_of(region).next().is_some()
     }
 

@@ -27,6 +27,7 @@ pub enum Advice {
     // The others change something.
     UnfreezeCluster,
     Unfreeze(ServiceName),
+    AbortRollout(ServiceName),
     /// Never without names: that would also bring back what people have moved on purpose.
     Home(Vec<ServiceName>),
     Switch {
@@ -73,6 +74,7 @@ impl fmt::Display for Advice {
             Self::WatchdogList(service) => write!(f, "watchdog list {service}"),
             Self::UnfreezeCluster => f.write_str("unfreeze"),
             Self::Unfreeze(service) => write!(f, "unfreeze {service}"),
+            Self::AbortRollout(service) => write!(f, "rollout abort {service}"),
             Self::Home(services) => {
                 f.write_str("switch home")?;
                 services

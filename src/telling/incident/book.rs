@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::incident::caches::Caches;
 use crate::incident::deploys::DeployTimes;
-use crate::incident::impact::Impact;
+use crate::incident::downtime::Downtime;
+use crate::incident::impact::{Impact, down_time};
 use crate::incident::periods::Periods;
 
 /// How many incidents are kept. One that goes on is never dropped.
@@ -48,6 +49,17 @@ impl Incident {
         impacts.try_fold(Moment::default(), |last, impact| {
             Some(last.max(impact.ended?))
         })
+    }
+
+    /// For how long something was down. The time between its waves does not count.
+    pub fn down_time(&self, now: Moment) -> Duration {
+        down_time(self.services.values(), now)
+    }
+
+    /// The most waves that one service has had.
+    pub fn waves(&self) -> u32 {
+        let later = self.services.values().map(Impact::later_waves).max();
+        later.unwrap_or_default().saturating_add(1)
     }
 
     /// The longest time for which the users of one service were affected.
@@ -93,6 +105,8 @@ pub(crate) struct Track {
     pub(crate) closed: BTreeMap<RegionName, u64>,
     /// When a deploy has lately explained the failures of each region.
     pub(crate) deploys: DeployTimes,
+    /// From version 2 on.
+    pub(crate) downtime: Downtime,
 }
 
 impl Track {
@@ -119,6 +133,8 @@ pub(crate) struct Incidents {
     pub(crate) caches: SharedMap<ServiceName, Caches>,
     /// The entries before and after each time without a quorum, the oldest first.
     pub(crate) standstills: Vec<(Moment, Moment)>,
+    /// The wall time from which on the tracks have all downtime. Quorate 0.4.0 keeps only a week of it.
+    pub(crate) downtime_since: Option<u64>,
 }
 
 impl Incidents {
@@ -140,10 +156,17 @@ impl Incidents {
         Some((id, self.by_id.get(&id)?.services.get(service)?))
     }
 
-    /// Adds an outage to the incident that it belongs to, or to a new one.
-    pub(crate) fn add(&mut self, service: &ServiceName, region: &RegionName, impact: Impact) {
+    /// Adds an outage to the incident that it belongs to, or to a new one. It continues none that `is_other`.
+    pub(crate) fn add(
+        &mut self,
+        service: &ServiceName,
+        region: &RegionName,
+        impact: Impact,
+        is_other: impl Fn(&Incident) -> bool,
+    ) {
         let now = impact.verdict;
-        let id = match self.same_outage(service, region, now) {
+        let same = self.same_outage(service, region, now);
+        let id = match same.filter(|id| !is_other(&self.by_id[id])) {
             Some(id) => id,
             None => {
                 let last = self.by_id.keys().next_back().copied().unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_rules::{ENDLESS, Moment, RegionName, ServiceState, Spans, Tally, Verdict, millis};
 
-use crate::incident::book::{Incidents, SAME_OUTAGE};
+use crate::incident::book::{Incident, Incidents, SAME_OUTAGE, Track};
 use crate::incident::dead_targets::Scene;
 use crate::incident::follow::Follower;
 use crate::incident::impact::Impact;
@@ -26,7 +26,12 @@ impl Follower<'_> {
         };
         for (region, outages) in &outages {
             if let Some(impact) = self.next_impact(book, service, region, outages) {
-                book.add(name, region, impact);
+                let is_whole = outages
+                    .whole
+                    .meets(&(impact.first_failure.elapsed..ENDLESS));
+                book.add(name, region, impact, |earlier| {
+                    self.is_other_outage(earlier, is_whole)
+                });
             }
         }
 
@@ -34,9 +39,10 @@ impl Follower<'_> {
             return vec![];
         };
         let forgets_removed = !self.rules.version().number.hashes_telling();
-        let mut affected = Spans::default();
+        let (mut affected, mut planned) = (Spans::default(), Spans::default());
         for outages in outages.values() {
             affected.add(&outages.affected);
+            planned.add(&outages.planned);
         }
         track.incidents.retain(|(region, id)| {
             let incident = book.by_id.get_mut(id);
@@ -51,6 +57,9 @@ impl Follower<'_> {
                         .longest_ttl()
                         .map(|_| caches.seconds_left(now.elapsed)),
                 );
+                if forgets_removed {
+                    impact.note_set_ttl(caches.ttl);
+                }
             }
 
             if service.config().region(region).is_none() {
@@ -92,7 +101,7 @@ impl Follower<'_> {
             now.elapsed.saturating_sub(*closed) < millis(SAME_OUTAGE)
                 || impact.has_moves_ahead(region)
         });
-        track.affected.replace_since(from, &affected);
+        self.note_downtime(track, from, &affected, &planned);
 
         let mut forgotten = vec![];
         track.closed.retain(|region, _| {
@@ -106,6 +115,24 @@ impl Follower<'_> {
             !self.rules.outages().ledger(name, region).is_empty()
         });
         forgotten
+    }
+
+    /// Replaces the times from `from` on. What lies before is final.
+    fn note_downtime(&self, track: &mut Track, from: u64, affected: &Spans, planned: &Spans) {
+        if !self.rules.version().number.hashes_telling() {
+            let now = self.rules.moment();
+            track.downtime.follow(&track.affected, planned, from, now);
+        }
+        track.affected.replace_since(from, affected);
+    }
+
+    /// An incident of single servers is not continued by the death of their region, or once the records have done without them.
+    fn is_other_outage(&self, earlier: &Incident, is_whole: bool) -> bool {
+        let is_worked_around = || earlier.services.values().all(|it| it.is_worked_around);
+        self.rules.version().number.separates_lost_servers()
+            && earlier.ended().is_some()
+            && !earlier.dead_servers().is_empty()
+            && (is_whole || is_worked_around())
     }
 
     /// From when on the figures can still change, and the outages of each region since then. `None` if there is nothing to count.
@@ -122,7 +149,7 @@ impl Follower<'_> {
         let from = counted.settled.filter(|_| !file.regions.is_empty())?;
         caches.forget_before(from);
         if counted.ledgers.is_empty() && track.closed.is_empty() && track.incidents.is_empty() {
-            track.affected.replace_since(from, &Spans::default());
+            self.note_downtime(track, from, &Spans::EMPTY, &Spans::EMPTY);
             return None;
         }
 

@@ -1,4 +1,4 @@
-//! Keeps the restarts of deploys out of the incidents, and out of the availability.
+//! Keeps the restarts of deploys out of the incidents, and apart in the availability.
 //!
 //! An outage is planned if it begins and ends while a deploy explains it. Any other counts in full, from its first failure.
 
@@ -63,6 +63,7 @@ impl DeployTimes {
             let mut times = times.iter();
             times.any(|time| time.start <= outage.start && outage.end <= time.end)
         };
+        outages.planned = outages.affected.iter().filter(is_planned).collect();
         let of_servers = outages.servers.iter_mut().map(|(_, spans)| spans);
         let of_region = [&mut outages.all, &mut outages.whole, &mut outages.affected];
         for spans in of_servers.chain(of_region) {

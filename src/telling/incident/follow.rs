@@ -16,7 +16,7 @@ use crate::state::ClusterState;
 use crate::status::forecast::failing_probes;
 use crate::status::service::failover_status;
 
-/// The longest span for which availability is known.
+/// For how long a track keeps the times at which users were affected. `downtime` has the earlier ones.
 const WEEK: Duration = Duration::from_hours(7 * 24);
 
 impl ClusterState {
@@ -78,6 +78,9 @@ impl Incidents {
             self.note_standstill(from, until);
         }
         if let Action::Reports(reports) = action {
+            if self.downtime_since.is_none() && !rules.version().number.hashes_telling() {
+                self.downtime_since = Some(rules.moment().before(WEEK).wall);
+            }
             for report in reports
                 .iter()
                 .filter(|report| rules.electorate().has_accepted(report))
@@ -252,6 +255,7 @@ impl Follower<'_> {
             ended: None,
             is_removed: false,
             ttl: service.longest_ttl(),
+            set_ttl: None,
             is_partial: service.is_partly_up(region)
                 || service
                     .placement()

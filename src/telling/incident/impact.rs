@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_rules::{
-    ENDLESS, Epoch, LagBound, LogTime, Moment, NameserverLine, Placement, Procedure, Rule, Spans,
-    Switch, SwitchStatus, Tally,
+    ENDLESS, Epoch, LagBound, LogTime, Moment, NameserverLine, Placement, Procedure, Rule,
+    ServiceState, Spans, Stamp, Switch, SwitchStatus, Tally,
 };
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +62,9 @@ pub struct Impact {
     /// From version 1 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waves: Option<Box<Waves>>,
+    /// The TTL of the records, if `ttl` is what was left of an earlier, higher one. From version 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub set_ttl: Option<u32>,
 }
 
 /// The region was up, and failed again.
@@ -102,7 +105,57 @@ pub struct NameserverChange {
     records: usize,
 }
 
+/// For how long the region or a server was down for any of these services.
+pub(crate) fn down_time<'i>(impacts: impl Iterator<Item = &'i Impact>, now: Moment) -> Duration {
+    let mut spans: Spans = impacts.flat_map(Impact::down_spans).collect();
+    spans.end_at(now.elapsed);
+    Duration::from_millis(spans.iter().map(|span| span.end - span.start).sum())
+}
+
 impl Impact {
+    /// Its waves. Where some are forgotten, the time between them counts too.
+    fn down_spans(&self) -> Vec<Range<u64>> {
+        match self.waves.as_deref() {
+            Some(waves) if waves.omitted == 0 && !waves.spans.is_empty() => {
+                waves.spans.iter().collect()
+            }
+            _ => {
+                let end = self.ended.map_or(ENDLESS, |ended| ended.elapsed);
+                std::iter::once(self.first_failure.elapsed..end).collect()
+            }
+        }
+    }
+
+    /// When the last wave began.
+    pub fn last_failure(&self) -> Moment {
+        let began = self.down_spans().pop().map(|span| span.start);
+        began.map_or(self.first_failure, |began| self.verdict.moved_to(began))
+    }
+
+    /// `ttl` is the highest one that a nameserver may answer now.
+    pub(super) fn note_set_ttl(&mut self, ttl: u32) {
+        let highest = self.set_ttl.map_or(ttl, |earlier| earlier.max(ttl));
+        self.set_ttl = (Some(highest) < self.ttl).then_some(highest);
+    }
+
+    /// Its decisions, and how many more there were. Those for which it has no room come from the service, while that has them.
+    pub fn all_moves(&self, service: Option<&ServiceState>) -> (Vec<Move>, u32) {
+        let mut moves = self.moves.clone();
+        let (Some(service), [.., before, last], 1..) =
+            (service, &self.moves[..], self.omitted_moves)
+        else {
+            return (moves, self.omitted_moves);
+        };
+        let is_omitted =
+            |switch: &&Switch| before.epoch < switch.epoch && switch.epoch < last.epoch;
+        let mut omitted = self.omitted_moves;
+        for switch in service.switches().filter(is_omitted) {
+            moves.insert(self.moves.len() - 1, Move::recalled(switch, before.decided));
+            omitted = omitted.saturating_sub(1);
+        }
+        (moves, omitted)
+    }
+
     /// For how long users were sent to the dead region: from the first failed probe until the last nameserver had changed and
     /// the TTL had passed, or until the region was up again.
     pub fn affected(&self, now: Moment) -> Duration {
@@ -233,7 +286,13 @@ impl Impact {
             self.omitted_moves = self.omitted_moves.saturating_add(1);
         }
         self.moves.reserve_exact(1);
-        self.moves.push(Move {
+        self.moves.push(Move::new(switch, decided));
+    }
+}
+
+impl Move {
+    fn new(switch: &Switch, decided: Moment) -> Self {
+        Self {
             epoch: switch.epoch,
             cause: switch.cause.word().to_owned(),
             by: switch.cause.by().to_owned(),
@@ -245,11 +304,27 @@ impl Impact {
             nameservers: vec![],
             lost_writes: switch.evidence.lost_writes().cloned().map(Box::new),
             procedure: switch.procedure.clone(),
-        });
+        }
     }
-}
 
-impl Move {
+    /// From a switch that has ended. `earlier` is any moment before it.
+    fn recalled(switch: &Switch, earlier: Moment) -> Self {
+        let moment = |stamp: Stamp| Moment {
+            elapsed: earlier
+                .elapsed
+                .saturating_add(stamp.wall.saturating_sub(earlier.wall)),
+            wall: stamp.wall,
+        };
+        let mut recalled = Self::new(switch, moment(switch.authorised));
+        recalled.status = switch.status();
+        recalled.written = switch.written.map(moment);
+        recalled.note_steps(switch);
+        if let Some(answered) = switch.answered() {
+            recalled.note_answers(&switch.evidence.get().answers, moment(answered));
+        }
+        recalled
+    }
+
     /// As [`Switch::is_without_effect`].
     pub fn is_without_effect(&self) -> bool {
         self.procedure

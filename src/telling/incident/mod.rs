@@ -9,6 +9,7 @@
 //! | `follow` | brings them up to date after each entry |
 //! | `exposure`, `answers`, `late_nameservers`, `caches`, `dead_values`, `ttl` | when users could get a region or a server |
 //! | `outages`, `count`, `periods` | the figures that follow |
+//! | `downtime` | the same over thirteen months |
 //! | `deploys` | which outages are planned work, and do not count |
 //! | `v0` | the figures of cluster version 0 |
 
@@ -19,6 +20,7 @@ pub(crate) mod count;
 pub(crate) mod dead_targets;
 pub(crate) mod dead_values;
 pub(crate) mod deploys;
+pub(crate) mod downtime;
 pub(crate) mod exposure;
 pub(crate) mod follow;
 pub(crate) mod impact;

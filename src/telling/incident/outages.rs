@@ -17,6 +17,8 @@ pub(super) struct RegionOutages {
     pub whole: Spans,
     /// When users could get something dead.
     pub affected: Spans,
+    /// The same where a deploy explains it. `affected` lacks those times.
+    pub planned: Spans,
     /// The part of each server in `all`.
     pub servers: Vec<(IpAddr, Spans)>,
     /// The servers that are dead now, with users or without.

@@ -2,11 +2,19 @@
 
 use std::time::Duration;
 
-use quorate_rules::Spans;
+use quorate_rules::{ENDLESS, Moment, Spans};
 use serde::{Deserialize, Serialize};
 
 /// How many periods are kept apart. Further ones are joined, which keeps their sum.
 const PERIODS_LIMIT: usize = 32;
+
+/// The same for the periods of many months. Only those of one day are joined there.
+const DATED_LIMIT: usize = 64;
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Two clocks never agree to the millisecond, so parts of one period that are dated apart may seem to have a gap.
+const CLOCK_JITTER_MS: u64 = 1_000;
 
 /// How a service did for its users in some span of time.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +41,15 @@ impl Period {
         // Where the gaps were is forgotten, so a part of the period gets its share of them.
         let gaps = u128::from(self.gaps) * u128::from(overlap) / u128::from(length);
         overlap.saturating_sub(u64::try_from(gaps).unwrap_or(overlap))
+    }
+
+    /// Keeps the sum of both.
+    fn join(&mut self, later: Self) {
+        let sum = self
+            .within(0, ENDLESS)
+            .saturating_add(later.within(0, ENDLESS));
+        self.until = later.until.max(self.from.saturating_add(sum));
+        self.gaps = self.until.saturating_sub(self.from).saturating_sub(sum);
     }
 }
 
@@ -96,6 +113,53 @@ impl Periods {
             first.gaps = first.gaps.saturating_add(gap).saturating_add(second.gaps);
             first.until = second.until;
         }
+    }
+
+    /// The part between two times, by the wall clock of `now`.
+    pub(crate) fn dated(&self, from: u64, until: u64, now: Moment) -> Self {
+        let date = |period: &Period| {
+            let sum = period.within(from, until);
+            let (from, until) = (period.from.max(from), period.until.min(until));
+            (sum > 0).then(|| Period {
+                from: now.moved_to(from).wall,
+                until: now.moved_to(until).wall,
+                gaps: until - from - sum,
+            })
+        };
+        Self(self.0.iter().filter_map(date).collect())
+    }
+
+    /// Adds dated periods. The sum of each day in UTC stays exact, so that of each month does.
+    pub(crate) fn append(&mut self, later: Self) {
+        for period in later.0 {
+            match self.0.last_mut() {
+                Some(last)
+                    if last.gaps < CLOCK_JITTER_MS
+                        && period.gaps == 0
+                        && last.until.abs_diff(period.from) < CLOCK_JITTER_MS =>
+                {
+                    last.join(period)
+                }
+                _ => self.0.push(period),
+            }
+        }
+        let is_in_one_day = |pair: &[Period]| pair[0].from / DAY_MS == pair[1].until / DAY_MS;
+        while self.0.len() > DATED_LIMIT
+            && let Some(place) = self.0.windows(2).position(is_in_one_day)
+        {
+            let second = self.0.remove(place + 1);
+            self.0[place].join(second);
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// In how many ms the last period ends, if it goes on and its end is known.
+    pub(crate) fn time_left(&self, now: u64) -> Option<u64> {
+        let until = self.0.last()?.until;
+        (now < until && until != ENDLESS).then(|| until - now)
     }
 
     pub(crate) fn forget_before(&mut self, oldest: u64) {

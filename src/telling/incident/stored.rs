@@ -15,6 +15,7 @@ use quorate_rules::{
 use crate::incident::book::{FailingRun, Incident, Incidents, Track};
 use crate::incident::caches::Caches;
 use crate::incident::deploys::DeployTimes;
+use crate::incident::downtime::Downtime;
 use crate::incident::periods::Periods;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -33,6 +34,8 @@ pub(crate) struct StoredIncidents<'a> {
     horizon: Option<Horizon>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     standstills: Vec<(Moment, Moment)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    downtime_since: Option<u64>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -46,6 +49,8 @@ struct StoredTrack<'a> {
     ledgers: BTreeMap<RegionName, StoredLedger<'a>>,
     #[serde(default, skip_serializing_if = "DeployTimes::is_empty")]
     deploys: Cow<'a, DeployTimes>,
+    #[serde(default, skip_serializing_if = "Downtime::is_empty")]
+    downtime: Cow<'a, Downtime>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -80,6 +85,7 @@ impl<'a> StoredIncidents<'a> {
                 settled: None,
                 ledgers: track.closed.iter().map(closed).collect(),
                 deploys: Cow::Borrowed(&track.deploys),
+                downtime: Cow::Borrowed(&track.downtime),
             };
             tracks.insert(name.clone(), stored);
         }
@@ -103,6 +109,7 @@ impl<'a> StoredIncidents<'a> {
             witnesses: outages.witnesses.clone(),
             horizon: outages.horizon,
             standstills: incidents.standstills.clone(),
+            downtime_since: incidents.downtime_since,
         })
     }
 
@@ -113,6 +120,7 @@ impl<'a> StoredIncidents<'a> {
             failing: self.failing.into_owned(),
             caches: self.caches,
             standstills: self.standstills,
+            downtime_since: self.downtime_since,
         };
         let mut outages = Outages {
             services: SharedMap::default(),
@@ -128,6 +136,7 @@ impl<'a> StoredIncidents<'a> {
                 incidents: stored.incidents.into_owned(),
                 closed: BTreeMap::new(),
                 deploys: stored.deploys.into_owned(),
+                downtime: stored.downtime.into_owned(),
             };
             let mut ledgers = BTreeMap::new();
             for (region, ledger) in stored.ledgers {

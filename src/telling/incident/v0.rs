@@ -23,7 +23,7 @@ impl Follower<'_> {
                 let began = first_failure(book, service, region, verdict);
                 let impact = self.new_impact(service, region, began, verdict);
                 first_failures.insert(region, impact.first_failure);
-                book.add(name, region, impact);
+                book.add(name, region, impact, |_| false);
             }
         }
 

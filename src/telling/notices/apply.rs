@@ -2,7 +2,7 @@
 
 use quorate_rules::{Action, NoticeChange, Response, Shared, Stamp, State, Switch, Topic};
 
-use crate::notices::book::{Grouping, Notices, Route};
+use crate::notices::book::{Grouping, Notices, Route, Words};
 
 /// `None` if the action is not about notices. Any other would copy them, because they are shared.
 pub(crate) fn apply_to_notices(
@@ -12,8 +12,12 @@ pub(crate) fn apply_to_notices(
     action: &Action,
 ) -> Option<Response> {
     let has_changed = match action {
-        Action::NoticeBegins { topic, text } => notices.begin(stamp, topic, text, None, None),
-        Action::NoticeEnds { topic, text } => notices.end(stamp, topic, text, None),
+        Action::NoticeBegins { topic, text } => {
+            notices.begin(stamp, topic, Words::new(text, None), None, None)
+        }
+        Action::NoticeEnds { topic, text } => {
+            notices.end(stamp, topic, Words::new(text, None), None)
+        }
         Action::Notices(changes) => change_notices(notices, rules, stamp, changes),
         Action::NoticesDelivered { channel, up_to } => {
             notices.deliver(channel, *up_to);
@@ -34,6 +38,9 @@ fn change_notices(
     if version.has_keyed_notices() {
         notices.use_keys();
     }
+    if version.shares_pager_keys() {
+        notices.share_pager_keys(rules.incarnation());
+    }
     let route = |topic| switch_of(rules, topic).map(Route::of);
     let mut has_changed = false;
     for change in changes {
@@ -43,20 +50,31 @@ fn change_notices(
                 text,
                 group,
                 channels,
+                brief,
             } => {
                 let grouping = group.as_ref().map(|kind| Grouping {
                     kind,
                     channels,
                     version,
                 });
-                notices.begin(stamp, topic, text, grouping, route(topic))
+                let words = Words::new(text, brief.as_deref());
+                notices.begin(stamp, topic, words, grouping, route(topic))
             }
-            NoticeChange::Ends { topic, text } => notices.end(stamp, topic, text, route(topic)),
+            NoticeChange::Ends { topic, text, brief } => notices.end(
+                stamp,
+                topic,
+                Words::new(text, brief.as_deref()),
+                route(topic),
+            ),
             NoticeChange::Summary {
                 group,
                 occasion,
                 text,
-            } => notices.summarise(stamp, *group, *occasion, text, version),
+                brief,
+            } => {
+                let words = Words::new(text, brief.as_deref());
+                notices.summarise(stamp, *group, *occasion, words, version)
+            }
             NoticeChange::Swept { channel } => notices.note_swept(channel),
         };
     }

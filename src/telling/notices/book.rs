@@ -11,13 +11,14 @@ use crate::findings::topic::TopicMeaning;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_rules::{
-    Epoch, GroupKind, LogTime, NodeId, Occasion, Placement, RegionName, ServiceName, Shared, Stamp,
-    Switch, Topic, Version,
+    Brief, Epoch, GroupKind, Incarnation, LogTime, NodeId, Occasion, Placement, RegionName,
+    ServiceName, Shared, Stamp, State, Switch, Topic, Version,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::notices::group::{Group, group_key};
 use crate::notices::open::OpenNotices;
+use crate::notices::pager_keys::PagerKeys;
 
 /// How many notices are kept whatever their age.
 const ALWAYS_KEPT: usize = 500;
@@ -74,6 +75,19 @@ pub(crate) struct Grouping<'g> {
     pub(crate) version: Version,
 }
 
+/// What the leader has written for a notice.
+#[derive(Clone, Copy)]
+pub(crate) struct Words<'w> {
+    text: &'w str,
+    brief: Option<&'w Brief>,
+}
+
+impl<'w> Words<'w> {
+    pub(crate) fn new(text: &'w str, brief: Option<&'w Brief>) -> Self {
+        Self { text, brief }
+    }
+}
+
 /// Where the switch of a notice leads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
@@ -109,12 +123,15 @@ pub struct Notice {
     /// The key of its finding or group, by which a pager knows it. What began in version 0 has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The index of the beginning that it repeats after a restore.
+    /// The index of the beginning that it repeats, after a restore or with another cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats: Option<u64>,
     /// The channels that get a summary of their own in its place.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub summarised_for: Vec<String>,
+    /// What people get in place of the text. From version 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brief: Option<Box<Brief>>,
 }
 
 impl Notice {
@@ -148,6 +165,11 @@ pub struct Notices {
     keyed_above: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored: Option<Restored>,
+    #[serde(default, skip_serializing_if = "PagerKeys::is_unused")]
+    pager_keys: PagerKeys,
+    /// The cause that each open alarm has named last, by the index of its beginning.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    causes: BTreeMap<u64, String>,
 }
 
 /// What the last restore has left to do.
@@ -160,6 +182,12 @@ pub(crate) struct Restored {
     inherited: BTreeSet<Topic>,
     /// The pagers that have no alert of the lost cluster any more.
     pub(crate) swept: BTreeSet<String>,
+    /// The keys that the lost cluster had for its alerts in cluster version 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lost_keys: Vec<String>,
+    /// The backup had that version, so the lost cluster had no other keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_all_keys: bool,
 }
 
 impl Notices {
@@ -186,6 +214,9 @@ impl Notices {
 
     /// Whether a pager may have an alert with this key that is not over.
     pub fn is_key_open(&self, key: &str) -> bool {
+        if self.pager_keys.is_lost(key) {
+            return false;
+        }
         let mut alone = self
             .open
             .by_index()
@@ -196,6 +227,18 @@ impl Notices {
                 .groups
                 .values()
                 .any(|it| it.key.as_deref() == Some(key))
+    }
+
+    /// Whether people get an open notice itself, and no summaries.
+    pub(crate) fn is_open_alone(&self, topic: &Topic) -> bool {
+        let began = self.open.beginning_of(topic);
+        began.is_some_and(|began| !self.grouped.contains(&began))
+    }
+
+    /// The cause that an open alarm has named last.
+    pub(crate) fn cause_of(&self, topic: &Topic) -> Option<&str> {
+        let cause = self.causes.get(&self.open.beginning_of(topic)?);
+        cause.map(String::as_str)
     }
 
     /// Whether a channel has taken nothing yet.
@@ -219,14 +262,26 @@ impl Notices {
         self.restored.as_ref()
     }
 
-    pub(crate) fn restore(&mut self, at: LogTime, nodes: Vec<NodeId>) {
-        let inherited = self.open().cloned().collect();
+    /// `lost` is the state of the backup.
+    pub(crate) fn restore(&mut self, at: LogTime, lost: &State) {
+        let version = lost.version().number;
+        let lost_keys = if version.hashes_telling() {
+            vec![]
+        } else {
+            self.pager_keys.abandon(lost.incarnation())
+        };
         self.restored = Some(Restored {
             at,
-            nodes,
-            inherited,
+            nodes: lost.voters().keys().copied().collect(),
+            inherited: self.open().cloned().collect(),
             swept: BTreeSet::new(),
+            lost_keys,
+            has_all_keys: version.shares_pager_keys(),
         });
+    }
+
+    pub(crate) fn share_pager_keys(&mut self, incarnation: Incarnation) {
+        self.pager_keys.incarnation = Some(incarnation);
     }
 
     /// `false`: that was known.
@@ -305,14 +360,20 @@ impl Notices {
         &mut self,
         stamp: Stamp,
         topic: &Topic,
-        text: &str,
+        words: Words<'_>,
         grouping: Option<Grouping<'_>>,
         route: Option<Route>,
     ) -> bool {
-        if self.take_inherited(topic)
+        let cause = words.brief.map(|brief| &brief.cause);
+        let cause = cause.filter(|cause| !cause.is_empty());
+        let has_new_cause = cause
+            .zip(self.cause_of(topic))
+            .is_some_and(|(new, old)| new != old);
+        if (self.take_inherited(topic) || has_new_cause)
             && let Some(began) = self.open.beginning_of(topic)
         {
-            self.repeat(began, self.draft(stamp, topic, text, route), stamp.at);
+            self.causes.extend(cause.map(|it| (began, it.clone())));
+            self.repeat(began, self.draft(stamp, topic, words, route), stamp.at);
             return true;
         }
         if let Topic::Switch { service, epoch } = topic.plain() {
@@ -325,9 +386,11 @@ impl Notices {
             return false;
         }
 
-        let mut notice = self.draft(stamp, topic, text, route);
+        let mut notice = self.draft(stamp, topic, words, route);
         notice.key = self.key_of(topic, notice.index);
         self.open.insert(notice.index, topic);
+        self.causes
+            .extend(cause.map(|it| (notice.index, it.clone())));
         if let (
             Some(Grouping {
                 kind,
@@ -343,8 +406,10 @@ impl Notices {
             let owners = channels.iter().map(|name| Some(name.as_str()));
             for channel in std::iter::once(None).chain(owners) {
                 self.group_or_new(kind, channel, notice.index, stamp.at)
-                    .join(service, topic, text, version, stamp.at);
+                    .join(service, topic, words.text, version, stamp.at);
             }
+        } else if let Some(key) = self.pager_keys.assign(notice.index) {
+            notice.key = Some(key);
         }
         self.push(notice);
         true
@@ -352,14 +417,19 @@ impl Notices {
 
     fn repeat(&mut self, began: u64, mut notice: Notice, now: LogTime) {
         notice.repeats = Some(began);
-        notice.key = self.key_of(&notice.topic, began);
+        let shared = self.pager_keys.renew(began);
+        notice.key = shared.or_else(|| self.key_of(&notice.topic, began));
         if self.grouped.contains(&began) {
             notice.audience = Audience::Programs;
             for group in self.groups.values_mut() {
                 notice
                     .summarised_for
                     .extend(group.channel_for(&notice.topic));
-                group.repeat(&notice.topic, now);
+                group.repeat(
+                    &notice.topic,
+                    notice.brief.is_some().then_some(&notice.text),
+                    now,
+                );
             }
         }
         self.push(notice);
@@ -382,10 +452,10 @@ impl Notices {
             id = id.wrapping_add(1);
         }
         let is_free = |key: &String| self.groups.values().all(|it| it.key.as_ref() != Some(key));
+        let mut own_keys = (0..u32::MAX).map(|number| group_key(kind, channel, number));
         let key = self.keyed_above.filter(|_| known.is_none()).and_then(|_| {
-            (0..u32::MAX)
-                .map(|number| group_key(kind, channel, number))
-                .find(is_free)
+            let shared = self.pager_keys.take();
+            shared.or_else(|| own_keys.find(is_free))
         });
         self.groups
             .entry(id)
@@ -397,17 +467,19 @@ impl Notices {
         &mut self,
         stamp: Stamp,
         topic: &Topic,
-        text: &str,
+        words: Words<'_>,
         route: Option<Route>,
     ) -> bool {
         let Some(began) = self.open.remove(topic) else {
             return false;
         };
         self.take_inherited(topic);
+        self.causes.remove(&began);
 
-        let mut notice = self.draft(stamp, topic, text, route);
+        let mut notice = self.draft(stamp, topic, words, route);
         notice.ends = Some(began);
-        notice.key = self.key_of(topic, began);
+        let shared = self.pager_keys.release(began);
+        notice.key = shared.or_else(|| self.key_of(topic, began));
         if self.grouped.remove(&began) {
             notice.audience = Audience::Programs;
             for group in self.groups.values_mut() {
@@ -415,7 +487,7 @@ impl Notices {
                 group.end(topic, stamp.at);
             }
         }
-        if !text.is_empty() {
+        if !words.text.is_empty() {
             self.push(notice);
         }
         true
@@ -427,7 +499,7 @@ impl Notices {
         stamp: Stamp,
         id: u64,
         occasion: Occasion,
-        text: &str,
+        words: Words<'_>,
         version: Version,
     ) -> bool {
         let Some(group) = self.groups.get_mut(&id) else {
@@ -436,17 +508,21 @@ impl Notices {
         let Some(topic) = group.members().next().map(|it| it.topic.clone()) else {
             return false;
         };
+        let is_lost = |key: &str| self.pager_keys.is_lost(key);
+        if occasion == Occasion::News && group.key.as_deref().is_some_and(is_lost) {
+            group.key = self.pager_keys.take();
+        }
         let key = group.key.clone();
         let earlier_topics = group.announced.clone();
         let summary = Summary {
             group: id,
             occasion,
-            topics: group.summarise(occasion, stamp.at),
+            topics: group.summarise(occasion, words.brief, stamp.at),
             earlier_topics,
             is_routine: occasion == Occasion::Progress || group.kind == GroupKind::WayBack,
             channel: group.channel.clone(),
         };
-        let mut notice = self.draft(stamp, &topic, text, None);
+        let mut notice = self.draft(stamp, &topic, words, None);
         notice.audience = Audience::People(Box::new(summary));
         notice.key = key;
 
@@ -454,6 +530,8 @@ impl Notices {
             && let Some(group) = self.groups.remove(&id)
         {
             notice.ends = Some(id);
+            self.pager_keys
+                .free(group.key.as_deref().unwrap_or_default());
             // A service that stays unprotected after the outage may have another defect, of which people know nothing.
             for member in group
                 .members()
@@ -470,28 +548,32 @@ impl Notices {
                 }
             }
         }
-        if !text.is_empty() {
+        if !words.text.is_empty() {
             self.push(notice);
         }
         true
     }
 
-    fn draft(&self, stamp: Stamp, topic: &Topic, text: &str, route: Option<Route>) -> Notice {
+    fn draft(&self, stamp: Stamp, topic: &Topic, words: Words<'_>, route: Option<Route>) -> Notice {
         Notice {
             index: stamp.index.max(self.last_index().saturating_add(1)),
             topic: topic.clone(),
             ends: None,
-            text: text.to_owned(),
+            text: words.text.to_owned(),
             wall: stamp.wall,
             audience: Audience::All,
             route: route.map(Box::new),
             key: None,
             repeats: None,
             summarised_for: vec![],
+            brief: words.brief.cloned().map(Box::new),
         }
     }
 
-    fn push(&mut self, notice: Notice) {
+    fn push(&mut self, mut notice: Notice) {
+        notice
+            .brief
+            .take_if(|_| notice.audience == Audience::Programs);
         let slowest = self.delivered.values().min().copied().unwrap_or(u64::MAX);
         let has_expired = |old: &Shared<Notice>| {
             let kept = if old.index > slowest {

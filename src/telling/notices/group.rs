@@ -4,7 +4,9 @@ use crate::findings::topic::TopicMeaning;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_rules::{GroupKind, LogTime, Occasion, ServiceName, Shared, Topic, Version, clip};
+use quorate_rules::{
+    Brief, GroupKind, LogTime, Occasion, Priority, ServiceName, Shared, Topic, Version, clip,
+};
 use serde::{Deserialize, Serialize};
 
 /// How much of a notice a summary may quote, in characters.
@@ -55,7 +57,11 @@ impl Member {
         }
     }
 
-    fn is_switch(&self) -> bool {
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self.topic, Topic::RegionDown { .. })
+    }
+
+    pub(crate) fn is_switch(&self) -> bool {
         matches!(self.topic.plain(), Topic::Switch { .. })
     }
 
@@ -81,6 +87,19 @@ pub(crate) struct Group {
     /// The only channel that gets its summaries. `None`: those that get all services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) channel: Option<String>,
+    /// The priority and the cause of its last summary. From version 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_said: Option<(Priority, String)>,
+}
+
+/// How an outage is for the users of a group's services.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// They get errors from its region.
+    Harm,
+    /// They get errors only for other reasons.
+    OtherHarm,
+    Served,
 }
 
 impl Group {
@@ -101,6 +120,7 @@ impl Group {
             summaries: 0,
             key,
             channel: channel.map(str::to_owned),
+            last_said: None,
         }
     }
 
@@ -176,9 +196,12 @@ impl Group {
         }
     }
 
-    /// Makes a notice news again, if it is one of this group.
-    pub(crate) fn repeat(&mut self, topic: &Topic, now: LogTime) {
+    /// Makes a notice news again, if it is one of this group. It may have a new text.
+    pub(crate) fn repeat(&mut self, topic: &Topic, text: Option<&str>, now: LogTime) {
         if let Some(member) = self.open_member(topic) {
+            if let Some(text) = text {
+                member.text = clip(text, QUOTE_LIMIT);
+            }
             member.was_over = None;
             self.summaries = 0;
             self.note_change(now);
@@ -200,9 +223,18 @@ impl Group {
     }
 
     /// Notes a summary. Returns the words of the topics that it is about.
-    pub(crate) fn summarise(&mut self, occasion: Occasion, now: LogTime) -> BTreeSet<String> {
+    pub(crate) fn summarise(
+        &mut self,
+        occasion: Occasion,
+        brief: Option<&Brief>,
+        now: LogTime,
+    ) -> BTreeSet<String> {
+        // That users are served again is news of the outage, although no notice has changed.
+        let is_always_included = |member: &Member| brief.is_some() && member.is_outage();
         let is_included = |member: &&Member| match occasion {
-            Occasion::News | Occasion::Progress => member.has_changed(),
+            Occasion::News | Occasion::Progress => {
+                member.has_changed() || is_always_included(member)
+            }
             Occasion::Consequence => self.is_consequence(member),
             Occasion::End => true,
         };
@@ -220,6 +252,7 @@ impl Group {
         self.announced.extend(words.iter().cloned());
         self.waits_since = None;
         if occasion != Occasion::Consequence {
+            self.last_said = brief.map(|brief| (brief.priority, brief.cause.clone()));
             self.last_summary = now;
             self.summaries = self.summaries.saturating_add(1);
         }
@@ -247,8 +280,7 @@ impl Group {
         }
 
         let mut open = self.members().filter(|it| !it.is_over);
-        let goes_on =
-            open.any(|it| !self.is_outage() || matches!(it.topic, Topic::RegionDown { .. }));
+        let goes_on = open.any(|it| !self.is_outage() || it.is_outage());
         if !goes_on && may_end {
             return Some(Occasion::End);
         }
@@ -265,9 +297,48 @@ impl Group {
                 return Some(Occasion::Progress);
             }
         }
+        self.due_consequence()
+    }
+
+    fn due_consequence(&self) -> Option<Occasion> {
         let mut members = self.members();
         let is_unsaid = members.any(|it| self.is_consequence(it) && it.is_news());
         is_unsaid.then_some(Occasion::Consequence)
+    }
+
+    /// Whether its last summary has said that users suffer, or that a person must act.
+    pub(crate) fn was_urgent(&self) -> bool {
+        let said = self.last_said.as_ref();
+        said.is_some_and(|(priority, _)| priority.is_urgent())
+    }
+
+    /// Whether a wave of notices is still coming in.
+    pub(crate) fn is_gathering(&self, now: LogTime, expects_more: bool) -> bool {
+        let waited = now.since(self.waits_since.unwrap_or(self.last_changed));
+        (now.since(self.last_changed) < QUIET || expects_more) && waited < LONGEST_GATHERING
+    }
+
+    /// An outage has a summary when it begins or spreads, when users are served, and when it is over.
+    pub(crate) fn due_of_outage(
+        &self,
+        now: LogTime,
+        stage: Stage,
+        may_end: bool,
+    ) -> Option<Occasion> {
+        let mut down = self.members().filter(|it| it.is_outage() && !it.is_over);
+        if down.clone().next().is_none() && stage != Stage::Harm && may_end {
+            return Some(Occasion::End);
+        }
+        if self.was_urgent() && stage == Stage::Served {
+            return Some(Occasion::Progress);
+        }
+        let is_news = self.summaries == 0
+            || down.any(Member::is_news)
+            || stage == Stage::Harm && !self.was_urgent();
+        if is_news && now.since(self.last_summary) >= self.pause() {
+            return Some(Occasion::News);
+        }
+        self.due_consequence()
     }
 
     /// Deploys are routine, so people get one message, when the last has ended.

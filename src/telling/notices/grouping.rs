@@ -1,4 +1,4 @@
-//! Which notices people get together. What concerns one service alone joins no group, and so waits for nothing.
+//! Which notices people get together. What concerns one service alone joins no group, unless it is an outage.
 
 use crate::findings::topic::TopicMeaning;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +43,7 @@ impl ClusterState {
         let begin = |(topic, text)| NoticeChange::Begins {
             group: kinds.remove(&topic),
             channels: vec![],
+            brief: None,
             topic,
             text,
         };
@@ -127,7 +128,8 @@ impl ClusterState {
         let is_expected = match kind {
             GroupKind::Outage { incident, region } => {
                 let incident = self.incidents().get(incident);
-                incident.is_some_and(|it| it.services.len() > REPORTED_ALONE)
+                self.version().number.has_briefs()
+                    || incident.is_some_and(|it| it.services.len() > REPORTED_ALONE)
                     || self.begins_to_fail(region)
             }
             GroupKind::WayBack => services.iter().any(|name| self.returns_with_others(name)),

@@ -17,6 +17,9 @@ const FIRST_PROTECTION: Duration = Duration::from_mins(2);
 /// After a restore, the sites need this long to correct what the backup says.
 const AFTER_RESTORE: Duration = Duration::from_secs(8);
 
+/// An open alarm is sent again once another cause has lasted so long.
+const NEW_CAUSE: Duration = Duration::from_secs(10);
+
 impl ClusterState {
     /// Everything that people should know and that the log shows, each with its text.
     pub fn news(&self) -> BTreeMap<Topic, String> {
@@ -81,9 +84,22 @@ impl ClusterState {
             .chain(marked.filter(|it| is_marked || self.notices.is_open(it)))
     }
 
+    /// Whether people know all of a topic that is in the news.
+    pub fn is_announced(&self, topic: &Topic) -> bool {
+        let has_new_cause = |named: &str| {
+            let prospect = topic.service().and_then(|name| self.prospect_of(name));
+            prospect.is_some_and(|it| it.needs_person() && it.course.word() != named)
+        };
+        self.notices.is_open(topic)
+            && !self.notices.is_inherited(topic)
+            && !self.notices.cause_of(topic).is_some_and(has_new_cause)
+    }
+
     /// Whether a finding has lasted long enough for a notice.
     pub fn is_notice_due(&self, topic: &Topic, lasted: Duration) -> bool {
+        let is_update = self.notices.is_open(topic) && !self.notices.is_inherited(topic);
         if lasted < topic.kind().notice_delay()
+            || lasted < NEW_CAUSE && is_update
             || lasted < AFTER_RESTORE && self.notices.is_inherited(topic)
         {
             return false;

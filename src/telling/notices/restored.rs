@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_rules::{AuditAction, AuditEntry, GroupKind, Incarnation, Topic};
+use quorate_rules::{AuditAction, AuditEntry, GroupKind, Incarnation, NodeId, Topic};
 
 use crate::findings::kind::{FindingKind, NoticeTopic};
 use crate::findings::topic::{TopicMeaning, key_of_finding};
@@ -41,7 +41,7 @@ impl ClusterState {
         }
     }
 
-    /// The keys of all alerts that the lost cluster may have left at a pager, the likeliest first. `None` unless it is time to end them.
+    /// The keys of all alerts that the lost cluster may have left at a pager. `None` unless it is time to end them.
     pub fn leftover_keys(&self, channel: &str, has_own_summaries: bool) -> Option<Vec<String>> {
         let restored = self.notices.restored()?;
         if restored.swept.contains(channel)
@@ -50,14 +50,27 @@ impl ClusterState {
             return None;
         }
 
+        let mut keys = restored.lost_keys.clone();
+        if !restored.has_all_keys {
+            keys.extend(self.keys_of_last_release(&restored.nodes, channel, has_own_summaries));
+        }
+        Some(keys)
+    }
+
+    /// Cluster version 2 has a key for each finding that is possible.
+    fn keys_of_last_release(
+        &self,
+        nodes: &[NodeId],
+        channel: &str,
+        has_own_summaries: bool,
+    ) -> Vec<String> {
         let regions: BTreeSet<_> = self
             .services()
             .values()
             .flat_map(|it| &it.config().regions)
             .map(|it| &it.name)
             .collect();
-        let of_nodes = restored
-            .nodes
+        let of_nodes = nodes
             .iter()
             .flat_map(|id| [Topic::Node(*id), Topic::Certificate(*id)]);
         let mut topics: Vec<_> = of_nodes.collect();
@@ -84,16 +97,14 @@ impl ClusterState {
                 .flat_map(|number| kinds.iter().map(move |kind| group_key(kind, owner, number)))
                 .collect()
         };
-        Some(
-            [
-                keys(&alarms, 0..GROUPS_OF_A_KIND),
-                keys(&others, 0..1),
-                topics.iter().map(Topic::key).collect(),
-                self.possible_keys_of_services(),
-                keys(&others, 1..GROUPS_OF_A_KIND),
-            ]
-            .concat(),
-        )
+        [
+            keys(&alarms, 0..GROUPS_OF_A_KIND),
+            keys(&others, 0..1),
+            topics.iter().map(Topic::key).collect(),
+            self.possible_keys_of_services(),
+            keys(&others, 1..GROUPS_OF_A_KIND),
+        ]
+        .concat()
     }
 
     /// An outage is the likeliest, and then the worst.

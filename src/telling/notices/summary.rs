@@ -1,11 +1,12 @@
-//! The words of summaries. What needs a person comes first, because a pager shows only the beginning.
+//! When a summary is due, and its full text. What needs a person comes first.
 
 use crate::findings::topic::TopicMeaning;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use quorate_rules::{
-    GroupKind, NoticeChange, Occasion, RegionName, ServiceName, ServiceState, StepHold,
-    SwitchStatus, Topic, human_duration,
+    GroupKind, NoticeChange, Occasion, RegionName, ServiceName, ServiceState, SwitchStatus, Topic,
+    human_duration, join,
 };
 
 use crate::incident::book::SAME_OUTAGE;
@@ -15,8 +16,9 @@ use crate::notices::group::{Group, Member};
 use crate::state::ClusterState;
 use crate::status::failure::cause_of_failure;
 use crate::status::readiness::{Defect, Hindrance};
-use crate::status::service::{failover_status, has_missed_switch};
+use crate::status::service::{failover_status, has_missed_switch, why_nothing_is_written};
 use crate::status::users::Harm;
+use crate::wording::steps::word_hold;
 
 /// A list takes no further name once it has this length in bytes.
 const NAMES_LIMIT: usize = 60;
@@ -46,6 +48,7 @@ impl ClusterState {
             Some(NoticeChange::Summary {
                 group: *id,
                 occasion,
+                brief: self.brief_of_group(group, occasion).map(Box::new),
                 text,
             })
         };
@@ -136,7 +139,14 @@ impl ClusterState {
         let flaps = impacts().filter(|it| it.relapses > 0).count() * 2 > group.services.len();
         let ended = impacts().filter_map(|it| it.ended).max();
         let may_end = !flaps || ended.is_none_or(|ended| now.since(ended) >= SAME_OUTAGE);
-        let occasion = group.due(self.log_time(), self.begins_to_fail(region), may_end)?;
+        let expects_more = self.begins_to_fail(region);
+        let occasion = if !self.version().number.has_briefs() {
+            group.due(self.log_time(), expects_more, may_end)?
+        } else if group.is_gathering(self.log_time(), expects_more) {
+            return None;
+        } else {
+            group.due_of_outage(self.log_time(), self.stage_of(group, region), may_end)?
+        };
 
         let mut clauses = Clauses::new();
         let mut down = 0;
@@ -149,25 +159,24 @@ impl ClusterState {
             }
         }
 
-        let mut parts = vec![match (down, incident.zip(ended)) {
-            (0, Some((incident, ended))) => {
-                // A channel of some services gets only their times.
-                let (began, affected) = match group.channel {
-                    Some(_) => (
-                        impacts().map(|impact| impact.first_failure).min(),
-                        impacts().map(|impact| impact.affected(now)).max(),
-                    ),
-                    None => (Some(incident.began()), Some(incident.affected(now))),
-                };
-                let users = match affected.unwrap_or_default() {
-                    time if time.is_zero() => "no users were affected".to_owned(),
+        let still_dead = self.dead_servers_of(group, region);
+        let mut parts = vec![match (down, self.toll_of(group, id)) {
+            (1.., _) => format!("region {region} is down for {}", count_services(down)),
+            (0, _) if !still_dead.is_empty() => {
+                let servers = join(still_dead, ", ");
+                format!(
+                    "region {region} is up in part, and these servers are still down: {servers}"
+                )
+            }
+            (0, Some(toll)) if ended.is_some() => {
+                let users = match toll.affected {
+                    Duration::ZERO => "no users were affected".to_owned(),
                     time => format!("users were affected for up to {}", human_duration(time)),
                 };
-                let lasted = human_duration(ended.since(began.unwrap_or(ended)));
+                let lasted = human_duration(toll.down);
                 format!("the outage of region {region} is over after {lasted}, and {users}")
             }
-            (0, None) => format!("the outage of region {region} is over"),
-            _ => format!("region {region} is down for {}", count_services(down)),
+            (0, _) => format!("the outage of region {region} is over"),
         }];
         parts.splice(..0, self.word_users(group).filter(|_| down > 0));
         parts.extend(word_clauses(clauses, |_| false));
@@ -258,7 +267,10 @@ impl ClusterState {
         } else if is_placed && service.is_only_observed() {
             (
                 Rank::Trouble,
-                "traffic is STILL there, and Quorate only observes".to_owned(),
+                format!(
+                    "traffic is STILL there, and {}",
+                    why_nothing_is_written(service)
+                ),
             )
         } else if is_placed && service.pending().is_some() {
             let why = self
@@ -419,19 +431,6 @@ fn describe_deploys(group: &Group) -> String {
         ((rank, format!("{clause} {services}")), members)
     });
     word_clauses(counted.collect(), |_| false).join("; ")
-}
-
-fn word_hold(hold: &StepHold) -> &'static str {
-    match hold {
-        StepHold::Approval { .. } => "the switch waits for APPROVAL",
-        StepHold::Rule { .. } => "a rule holds the switch",
-        StepHold::Failed { .. } => "a failed step holds the switch",
-        StepHold::Check { .. } => "a failed check holds the switch",
-        StepHold::BeforeFence { .. } | StepHold::BeforePromotion { .. } => {
-            "a watchdog holds the switch"
-        }
-        StepHold::NoCommit { .. } => "the new primary takes no writes",
-    }
 }
 
 /// Each clause with its services, and then examples of the notices behind the first clauses.

@@ -11,6 +11,7 @@ use quorate_rules::{
 
 use crate::state::ClusterState;
 use crate::status::forecast::failing_probes;
+use crate::status::service::RESTORE_WAITS;
 use crate::status::service::has_missed_switch;
 use crate::wording::Describe;
 
@@ -39,6 +40,7 @@ pub enum DrainProgress {
 pub enum DrainHold {
     NotAdopted,
     OnlyObserved,
+    Restored,
     /// Nobody knows where the records lead.
     Drift(String),
     LastLiveRegion,
@@ -51,10 +53,21 @@ pub enum DrainHold {
     Steps(StepHold),
 }
 
+impl DrainHold {
+    fn of_unwritten(service: &ServiceState) -> Self {
+        if service.config().observe_only {
+            Self::OnlyObserved
+        } else {
+            Self::Restored
+        }
+    }
+}
+
 impl fmt::Display for DrainHold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotAdopted => Sentence::NotAdopted.fmt(f),
+            Self::Restored => f.write_str(RESTORE_WAITS),
             Self::OnlyObserved => f.write_str("Quorate only observes this service"),
             Self::Drift(what) => write!(f, "a record was changed outside Quorate: {what}"),
             Self::Steps(hold) => f.write_str(&hold.describe()),
@@ -106,7 +119,7 @@ impl ClusterState {
             );
         }
         if service.is_only_observed() {
-            return DrainProgress::Held(DrainHold::OnlyObserved);
+            return DrainProgress::Held(DrainHold::of_unwritten(service));
         }
 
         if let Some(back) = self.rollouts(service).rollout_intent()
@@ -176,7 +189,7 @@ impl ClusterState {
             );
         };
         if service.is_only_observed() {
-            return DrainProgress::Held(DrainHold::OnlyObserved);
+            return DrainProgress::Held(DrainHold::of_unwritten(service));
         }
 
         let server = TargetName::server(&region.name, address);
@@ -247,7 +260,7 @@ impl ClusterState {
         };
         match drift {
             None => DrainProgress::Clear,
-            Some(_) if has_missed_switch(service) => DrainProgress::Held(DrainHold::OnlyObserved),
+            Some(_) if has_missed_switch(service) => DrainProgress::Held(DrainHold::Restored),
             Some(what) => DrainProgress::Held(DrainHold::Drift(what)),
         }
     }

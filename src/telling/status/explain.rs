@@ -17,7 +17,7 @@ use crate::status::forecast::{
     RuleForecast, all_pass_at, blocked_by, failing_probes, forecast_rule, forecast_rules,
     intent_to_explain,
 };
-use crate::status::service::drift_origin;
+use crate::status::service::{dead_share, drift_origin, failover_status};
 use crate::wording::Describe;
 use crate::wording::records::describe_records;
 
@@ -86,10 +86,10 @@ impl ClusterState {
             rules,
             conclusion: String::new(),
         };
-        explanation.conclusion = match self.conclude_adjustment(service, &explanation) {
-            Some(conclusion) => conclusion,
-            None => self.conclude(service, active, &explanation),
-        };
+        explanation.conclusion = self
+            .conclude_dead_share(service, active)
+            .or_else(|| self.conclude_adjustment(service, &explanation))
+            .unwrap_or_else(|| self.conclude(service, active, &explanation));
         explanation.conclusion += &self.describe_cause(service);
         explanation.conclusion += &self.describe_placement(service);
         if service.config().observe_only {
@@ -393,6 +393,22 @@ impl ClusterState {
         Some((
             self.planner(&self.services()[name]).place(&intent).ok()?,
             wait,
+        ))
+    }
+
+    /// `None` unless a rollout gives traffic to a dead region, beside a live one.
+    fn conclude_dead_share(&self, service: &ServiceState, active: &RegionName) -> Option<String> {
+        let dead = dead_share(service).filter(|_| service.is_live(active))?;
+        let remedy = match failover_status(self, service).blocked_by() {
+            Some(rule) => format!(
+                "Blocked by {rule}. To take it back now: `{}`",
+                Advice::AbortRollout(service.config().name.clone())
+            ),
+            None => format!("Quorate takes it back to {active}"),
+        };
+        let cause = self.describe_failure(service, dead);
+        Some(format!(
+            "{dead} is down, and still gets a share of the traffic. {remedy}.{cause}"
         ))
     }
 

@@ -9,6 +9,7 @@ use quorate_rules::{
 };
 
 use crate::state::ClusterState;
+use crate::status::service::RESTORE_WAITS;
 
 /// More moves in a row than any service needs: each of its regions leaves or joins, and changes its servers.
 const MOST_MOVES: usize = 64;
@@ -137,9 +138,10 @@ impl ClusterState {
                 return Homecoming::Moving;
             }
             None if primary == home => return Homecoming::AtHome,
-            None if service.is_only_observed() => {
+            None if service.config().observe_only => {
                 Some("Quorate only observes this service".to_owned())
             }
+            None if service.is_only_observed() => Some(RESTORE_WAITS.to_owned()),
             // While some record follows decisions, the rule `drift` says whether the others hold it.
             None if has_unchanged_record(service) => None,
             None => service

@@ -13,6 +13,7 @@ use quorate_rules::{
 use crate::findings::advice::Advice;
 use crate::state::ClusterState;
 use crate::status::pointer::Pointer;
+use crate::status::service::RESTORE_WAITS;
 use crate::status::service::has_missed_switch;
 use crate::status::step_defects::StepDefect;
 use crate::status::survivors::{Gap, Risk};
@@ -39,6 +40,8 @@ pub struct Readiness {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Defect {
     OnlyObserved,
+    /// Nobody has confirmed the restore yet.
+    Restored,
     NotAdopted,
     Frozen {
         is_whole_cluster: bool,
@@ -234,8 +237,11 @@ impl ClusterState {
 
     /// What stops a failover whatever the regions and the nodes do.
     fn defects_of_records(&self, service: &ServiceState) -> Vec<Defect> {
-        if service.is_only_observed() {
+        if service.config().observe_only {
             return vec![Defect::OnlyObserved];
+        }
+        if service.is_only_observed() {
+            return vec![Defect::Restored];
         }
         let Some(active) = service.primary() else {
             return vec![Defect::NotAdopted];
@@ -470,6 +476,7 @@ impl Defect {
     pub fn is_hidden(&self) -> bool {
         match self {
             Self::OnlyObserved
+            | Self::Restored
             | Self::NotAdopted
             | Self::Frozen { .. }
             | Self::WindowOpen
@@ -554,6 +561,7 @@ impl fmt::Display for Described<'_> {
             Defect::OnlyObserved => {
                 f.write_str("Quorate only observes this service, and writes nothing")
             }
+            Defect::Restored => f.write_str(RESTORE_WAITS),
             Defect::NotAdopted => f.write_str("no region is active yet"),
             Defect::Frozen {
                 is_whole_cluster: true,

@@ -1,8 +1,8 @@
 //! The status of a service: one pure function of verdicts, decision and delivery.
 
 use quorate_rules::{
-    Intent, LeftToPerson, NoWrites, Phase, RegionName, Rule, Sentence, ServiceState, Stalled,
-    State, Subject, TargetName, Verdict,
+    Intent, LeftToPerson, NoWrites, Phase, RegionName, ReturnObstacle, RolloutWait, Rule, Sentence,
+    ServiceState, Stalled, State, Subject, TargetName, Verdict,
 };
 
 use crate::state::ClusterState;
@@ -23,6 +23,24 @@ pub(crate) fn drift_origin(service: &ServiceState) -> &'static str {
     } else {
         "was changed outside Quorate"
     }
+}
+
+/// Why the leader only reads the records of a service.
+pub(crate) fn why_nothing_is_written(service: &ServiceState) -> &'static str {
+    if service.is_unconfirmed() && !service.config().observe_only {
+        RESTORE_WAITS
+    } else {
+        "Quorate only observes"
+    }
+}
+
+pub(crate) const RESTORE_WAITS: &str = "the restore waits for a person's confirmation";
+
+/// The region that has a share of a rollout's traffic, if it is down.
+pub(crate) fn dead_share(service: &ServiceState) -> Option<&RegionName> {
+    let region = &service.share()?.region;
+    let has_users = !service.delivery().lacks(&TargetName::region(region));
+    (has_users && !service.is_live(region)).then_some(region)
 }
 
 /// How a service is.
@@ -109,7 +127,8 @@ impl ClusterState {
 
 pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus {
     let Some(active) = service.dead_active_region() else {
-        return status_of_servers(rules, service);
+        return status_of_share(rules, service)
+            .unwrap_or_else(|| status_of_servers(rules, service));
     };
     if service.verdict(active) != Verdict::Down {
         return if freeze_keeps_stranger(rules, service, active) {
@@ -133,6 +152,24 @@ pub fn failover_status(rules: &State, service: &ServiceState) -> FailoverStatus 
         Some(rule) => FailoverStatus::Blocked(rule),
         None => FailoverStatus::Due,
     }
+}
+
+/// A rollout takes back the traffic of a dead region by itself, so what holds it is an alarm.
+fn status_of_share(rules: &State, service: &ServiceState) -> Option<FailoverStatus> {
+    let region = dead_share(service).filter(|_| !rules.version().number.hashes_telling())?;
+    if service.verdict(region) != Verdict::Down {
+        return Some(FailoverStatus::Unknown);
+    }
+    let rule = match rules.rollouts(service).next_step() {
+        Err(RolloutWait::CannotReturn { obstacle, .. }) => match obstacle {
+            ReturnObstacle::Frozen(_) => Rule::Frozen,
+            ReturnObstacle::Drained(_) => Rule::Drained,
+            ReturnObstacle::Down(_) | ReturnObstacle::BeginsToFail(_) => Rule::CandidateUp,
+            ReturnObstacle::Rule(result) => result.rule,
+        },
+        _ => return Some(FailoverStatus::Due),
+    };
+    Some(FailoverStatus::Blocked(rule))
 }
 
 /// A region that was down and is grey now may never get a new verdict. The sites can still agree that it fails too often.

@@ -41,6 +41,17 @@ pub fn describe_switch(switch: &Switch, service: &ServiceName) -> String {
     format!("{word} {service}: {route} ({reason})")
 }
 
+/// Why a switch was made, without the count of the sites.
+pub(crate) fn reason_of_switch(switch: &Switch) -> String {
+    let left = switch.cause.leaving().or(switch.from.as_ref());
+    let outage = match (switch.cause.departure(), left) {
+        (Some(Departure::Down), Some(left)) => format!("{left} is down"),
+        (Some(Departure::Degraded), Some(left)) => format!("{left} fails too often"),
+        _ => "a server leaves or returns".to_owned(),
+    };
+    wording(switch, outage).1
+}
+
 /// The verb and the reason in the description of a switch. `outage` says who reports the old region down or degraded.
 fn wording(switch: &Switch, outage: String) -> (&'static str, String) {
     let Switch { cause, to, .. } = switch;

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use quorate_rules::{
-    Placement, Region, RegionName, Sabotage, ServiceState, State, Tally, TargetName, Verdict,
+    Opinion, Placement, Region, RegionName, Sabotage, ServiceState, Site, State, Tally, TargetName,
+    Verdict,
 };
 
 use crate::incident::exposure::{are_answers_known, has_target, sends_users_to};
@@ -55,6 +56,16 @@ impl ClusterState {
                 excess.verdict() == Verdict::Down && self.is_answered(service, &target)
             }),
         }
+    }
+
+    /// The sites that report a region down.
+    pub(crate) fn witnesses<'a>(
+        &'a self,
+        service: &'a ServiceState,
+        region: &RegionName,
+    ) -> impl Iterator<Item = &'a Site> + use<'a> {
+        let opinions = self.health(service).site_opinions(region).into_iter();
+        opinions.filter_map(|(site, opinion)| (opinion == Opinion::Down).then_some(site))
     }
 
     /// The servers that have only ever failed, and that their region does without. They count as any other dead server.

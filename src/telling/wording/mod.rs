@@ -4,6 +4,7 @@
 
 pub(crate) mod records;
 mod rollout;
+pub(crate) mod spoken;
 pub(crate) mod steps;
 mod watchdogs;
 

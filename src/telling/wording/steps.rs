@@ -168,3 +168,17 @@ pub(crate) fn risk_of_overriding(rules: &[Rule]) -> Option<String> {
     risks.dedup();
     (!risks.is_empty()).then(|| risks.join(", and "))
 }
+
+/// A hold in a few words.
+pub(crate) fn word_hold(hold: &StepHold) -> &'static str {
+    match hold {
+        StepHold::Approval { .. } => "the switch waits for APPROVAL",
+        StepHold::Rule { .. } => "a rule holds the switch",
+        StepHold::Failed { .. } => "a failed step holds the switch",
+        StepHold::Check { .. } => "a failed check holds the switch",
+        StepHold::BeforeFence { .. } | StepHold::BeforePromotion { .. } => {
+            "a watchdog holds the switch"
+        }
+        StepHold::NoCommit { .. } => "the new primary takes no writes",
+    }
+}

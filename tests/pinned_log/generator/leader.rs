@@ -273,6 +273,7 @@ pub fn notify(cluster: &mut Cluster) {
             changes.push(NoticeChange::Ends {
                 topic: topic.clone(),
                 text: state.resolved_text(topic),
+                brief: None,
             });
         }
     }

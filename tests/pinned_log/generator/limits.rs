@@ -49,10 +49,12 @@ fn fill_lists() -> Cluster {
                     text: "silent".into(),
                     group: None,
                     channels: vec![],
+                    brief: None,
                 },
                 NoticeChange::Ends {
                     topic: Topic::Node(node),
                     text: "back".into(),
+                    brief: None,
                 },
             ]
         });

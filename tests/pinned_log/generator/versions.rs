@@ -435,6 +435,7 @@ fn raise_with_notices() -> Cluster {
         text: "trouble".into(),
         group: None,
         channels: vec![],
+        brief: None,
     };
     let begin_all = || Action::Notices(topics.clone().map(begin).into());
     let sweep = || {

@@ -101,11 +101,11 @@ fn the_environment_wins_and_is_checked() {
         |environment, level| filter(environment, level).map(|filter| filter.to_string());
     assert_eq!(
         directives(None, Level::INFO).unwrap(),
-        "openraft::raft::stream_append=off,openraft=error,quorate=info,warn"
+        "openraft::core::heartbeat=off,openraft::raft=off,openraft=error,quorate=info,warn"
     );
     assert_eq!(
         directives(Some(" "), Level::DEBUG).unwrap(),
-        "openraft::raft::stream_append=off,openraft=error,quorate=debug,warn"
+        "openraft::core::heartbeat=off,openraft::raft=off,openraft=error,quorate=debug,warn"
     );
     assert_eq!(
         directives(Some("quorate=trace"), Level::INFO).unwrap(),

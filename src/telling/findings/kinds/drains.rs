@@ -216,8 +216,11 @@ impl ClusterState {
 
     /// Whether a defect lies in a region that people have drained, or that a planned switch has fenced.
     pub(crate) fn follows_from_plan(&self, service: &ServiceState, defect: &Defect) -> bool {
-        let is_aside =
-            |region| self.is_set_aside(service, region) || self.is_fenced_by_plan(service, region);
+        let is_aside = |region| {
+            self.is_set_aside(service, region)
+                || self.is_fenced_by_plan(service, region)
+                || self.awaits_rejoin(service, region)
+        };
         match defect {
             Defect::Standby { region, .. }
             | Defect::Unproven { region, .. }

@@ -4,6 +4,7 @@
 
 use crate::findings::kind::FindingKind;
 
+mod caches;
 mod cluster;
 mod database;
 mod deploy;
@@ -22,6 +23,7 @@ mod tables;
 pub(super) const BY_SUBJECT: &[&[FindingKind]] = &[
     quorum::KINDS,
     outage::KINDS,
+    caches::KINDS,
     drains::KINDS,
     records::KINDS,
     switches::KINDS,

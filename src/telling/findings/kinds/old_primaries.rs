@@ -1,7 +1,9 @@
 //! Old primaries: those that a switch has fenced, and those that it could not.
 
+use std::time::Duration;
+
 use quorate_rules::{
-    Cause, RegionName, Rule, RuleOutcome, ServiceState, Stoppage, Switch, Verdict, join,
+    Cause, RegionName, Rule, RuleOutcome, ServiceState, Stamp, Stoppage, Switch, Verdict, join,
 };
 
 use crate::findings::advice::Advice;
@@ -14,6 +16,9 @@ use crate::findings::kinds::records::STUCK_TOPIC;
 use crate::findings::survey::Survey;
 use crate::state::ClusterState;
 use crate::wording::Describe;
+
+/// After this time, the person who has switched may have forgotten the old primary.
+const TIME_TO_REJOIN: Duration = Duration::from_hours(1);
 
 pub(super) const KINDS: &[FindingKind] = &[FindingKind::UNFENCED, FindingKind::FENCED];
 
@@ -148,6 +153,20 @@ impl ClusterState {
         let fence = self.fence_of(service, region);
         let steps = fence.and_then(|switch| switch.procedure.as_ref());
         steps.is_some_and(|it| it.is_planned) && self.is_only_fenced(service, region)
+    }
+
+    /// Whether a planned switch has lately left the region's database behind. Without a watchdog, only a person makes that a replica.
+    pub(crate) fn awaits_rejoin(&self, service: &ServiceState, region: &RegionName) -> bool {
+        let mut switches = service.switches();
+        let last = switches.find(|it| it.took_effect().is_some() && it.changes_primary());
+        let steps = last.and_then(|switch| switch.procedure.as_ref());
+        let is_recent = |at: Stamp| self.log_time().since(at.at) < TIME_TO_REJOIN;
+        !service.roster().covers(region)
+            && service.is_live(region)
+            && steps.is_some_and(|steps| {
+                let is_left = steps.moves_writer() && steps.from == *region;
+                steps.is_planned && is_left && steps.took_effect.is_some_and(is_recent)
+            })
     }
 
     /// Only the gate's action knows the database, and so the command that makes it a replica. The watchdog may have tried that.

@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use quorate_rules::{RegionName, Rule, ServiceState, Tally, TargetName, Topic, Verdict, join};
+use quorate_rules::{
+    RegionName, Rule, ServiceState, Tally, TargetName, Topic, Verdict, join, name_all,
+};
 
 use crate::findings::advice::Advice;
 use crate::findings::condition::Condition;
@@ -14,7 +16,7 @@ use crate::findings::survey::Survey;
 use crate::incident::exposure::are_answers_known;
 use crate::state::ClusterState;
 use crate::status::failure::{cause_of_failure, cause_of_server_failure};
-use crate::status::service::{FailoverStatus, failover_status};
+use crate::status::service::{FailoverStatus, dead_share, failover_status};
 use crate::status::users::{Harm, excesses};
 
 pub(super) const KINDS: &[FindingKind] = &[
@@ -113,6 +115,9 @@ fn blocked(survey: &Survey<'_>) -> Option<Finding> {
             );
         }
         Some(_) => finding(&format!("the rule {rule} blocks the failover")),
+        None if dead_share(service).is_some() => finding(&format!(
+            "the rule {rule} keeps a rollout's users in a dead region"
+        )),
         None if service.dead_server_with_traffic().is_none() => {
             finding(&format!("the rule {rule} keeps users where requests fail"))
                 .with_condition(Condition::Degraded)
@@ -166,6 +171,10 @@ fn is_unblocked(OpenNotice { state, service, .. }: &OpenNotice<'_>) -> bool {
 fn may_serve_dead(service: &ServiceState) -> bool {
     if service.placement().is_some() {
         return service.dead_server_with_traffic().is_some();
+    }
+    if service.has_drift() && service.error().is_none() {
+        let mut found = service.delivery().found_targets();
+        return found.any(|target| service.target_down_since(target).is_some());
     }
     service.config().regions.iter().any(|region| {
         let mut servers = service.address_verdicts(&region.name);
@@ -224,7 +233,10 @@ fn region_down(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
     // After an election all sites report again, which takes a moment.
     let tally = state.health(service).tally(region);
     if tally.verdict() == Verdict::Down {
-        text += &format!(" ({} of {} sites report it down)", tally.down, tally.sites);
+        text += &format!(
+            " (seen from {})",
+            name_all(state.witnesses(service, region))
+        );
     } else {
         text += " (by its last verdict: too few sites agree now)";
     }

@@ -15,7 +15,7 @@ use crate::findings::kinds::cluster::few_sites;
 use crate::findings::survey::Survey;
 use crate::state::ClusterState;
 use crate::status::readiness::{Defect, Readiness};
-use crate::status::service::FailoverStatus;
+use crate::status::service::{FailoverStatus, RESTORE_WAITS};
 use crate::status::step_defects::StepDefect;
 use crate::status::survivors::{Gap, Risk};
 
@@ -60,7 +60,11 @@ fn frozen(survey: &Survey<'_>) -> Option<Finding> {
 
 fn frozen_cluster(state: &ClusterState) -> Option<Finding> {
     let freeze = state.freeze()?;
-    let text = format!("all automatic switches are stopped by {}", freeze.by);
+    let text = if state.is_restore_unconfirmed() {
+        RESTORE_WAITS.to_owned()
+    } else {
+        format!("all automatic switches are stopped by {}", freeze.by)
+    };
     Some(
         Finding::about(Topic::Frozen(None), text)
             .because(freeze.reason.to_string())
@@ -140,7 +144,8 @@ fn not_protected(survey: &Survey<'_>) -> Option<Finding> {
 /// The finding that names a defect too.
 fn explanation(survey: &Survey<'_>, defect: &Defect) -> Option<FindingKind> {
     Some(match defect {
-        Defect::OnlyObserved if survey.service.config().observe_only => FindingKind::OBSERVED,
+        Defect::OnlyObserved => FindingKind::OBSERVED,
+        Defect::Restored => FindingKind::FROZEN,
         Defect::NotAdopted => FindingKind::NO_VERDICT,
         Defect::Frozen { .. } if survey.service.deploying_since().is_some() => FindingKind::DEPLOY,
         Defect::Frozen { .. } => FindingKind::FROZEN,

@@ -14,10 +14,12 @@ use crate::findings::finding::Finding;
 use crate::findings::kind::{
     End, FindingKind, Kind, NoticeRules, NoticeTopic, OpenNotice, Urgency,
 };
+use crate::findings::kinds::caches;
 use crate::findings::survey::Survey;
 use crate::incident::exposure::is_published;
 use crate::notices::apply::switch_of;
 use crate::state::ClusterState;
+use crate::status::service::why_nothing_is_written;
 use crate::status::switch::describe_switch;
 use crate::wording::Describe;
 use crate::wording::records::describe_records;
@@ -192,8 +194,9 @@ fn word_delivered(
         }
         // Without an end, a pager would keep the alert open for good.
         (SwitchStatus::Simulated, _) => format!(
-            "nothing follows from the switch to {}, because Quorate only observes",
-            switch.placement()
+            "nothing follows from the switch to {}, because {}",
+            switch.placement(),
+            why_nothing_is_written(service)
         ),
         _ => format!("the switch of epoch {epoch} is over"),
     }
@@ -286,12 +289,7 @@ fn moved(survey: &Survey<'_>) -> Option<Finding> {
         |region: &&RegionName| state.is_answered(service, &TargetName::region(region));
     let left = survey.left().find(|region| !is_answered(region))?;
     let cached = state.time_in_caches(survey.name, &TargetName::region(left));
-    let cached = cached.map(|time| {
-        format!(
-            "resolvers may send users there for another {}",
-            human_duration(time)
-        )
-    });
+    let cached = cached.filter(|_| caches::cached(survey, left).is_none());
     // Until the decision is published, users may get a third region, even one that the file no longer has.
     let mut others = service.others().filter(|region| !placement.has(region));
     let mut found = service.delivery().found_targets();
@@ -307,7 +305,7 @@ fn moved(survey: &Survey<'_>) -> Option<Finding> {
     };
     let finding = survey
         .finding(FindingKind::MOVED, "", text)
-        .because(cached)
+        .because(cached.map(caches::word_caches))
         .explained(switch(survey).map(|open| open.kind));
     Some(if state.should_go_home(service) {
         finding.with_command(Advice::Home(vec![survey.name.clone()]))

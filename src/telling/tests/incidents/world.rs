@@ -318,23 +318,28 @@ impl World {
         let state = &self.state;
         let news = state.news();
         let open: BTreeSet<_> = state.notices.open().collect();
-        self.first_seen.retain(|topic, _| news.contains_key(topic));
+        self.first_seen
+            .retain(|topic, _| news.contains_key(topic) && !state.is_announced(topic));
         let over = open
             .iter()
             .filter(|it| !news.contains_key(it) && state.is_over(it));
         let end = |topic: &&Topic| NoticeChange::Ends {
             topic: (*topic).clone(),
             text: state.resolved_text(topic),
+            brief: None,
         };
         let mut changes: Vec<_> = over.map(end).collect();
 
-        let new = news.into_iter().filter(|(topic, _)| !open.contains(topic));
+        let new = news
+            .into_iter()
+            .filter(|(topic, _)| !state.is_announced(topic));
         let (due, waiting): (BTreeMap<_, _>, _) = new.partition(|(topic, _)| {
             let since = self.first_seen.entry(topic.clone()).or_insert(self.second);
             state.is_notice_due(topic, Duration::from_secs(self.second - *since))
         });
         let waiting: Vec<_> = waiting.into_keys().collect();
         changes.extend(state.begin_notices(due, &waiting));
+        state.add_briefs(&mut changes, &[]);
 
         let up_to = state.notices.last_index();
         self.apply(Action::NoticesDelivered {

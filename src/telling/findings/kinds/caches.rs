@@ -1,0 +1,64 @@
+//! Resolvers that still have a dead address, although no nameserver answers it.
+
+use std::time::Duration;
+
+use quorate_rules::{RegionName, ServiceState, human_duration};
+
+use crate::findings::condition::Condition;
+use crate::findings::finding::Finding;
+use crate::findings::kind::{FindingKind, Kind};
+use crate::findings::survey::Survey;
+use crate::state::ClusterState;
+use crate::status::users::Harm;
+
+pub(super) const KINDS: &[FindingKind] = &[FindingKind::CACHED];
+
+impl FindingKind {
+    pub const CACHED: Self = Self(&Kind {
+        in_region: Some(|survey, region| Vec::from_iter(cached(survey, &region.name))),
+        ..Kind::new(
+            "cached",
+            Condition::FailedOver,
+            "Resolvers still send some users to a dead region or server, until the TTL ends",
+        )
+    });
+}
+
+pub(super) fn cached(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
+    let Survey { state, service, .. } = *survey;
+    let left = state.errors_from_caches(service, region)?;
+    if *survey.harm_in(region) != Harm::default() {
+        return None;
+    }
+    let (what, condition) = if service.has_traffic(region) {
+        (format!("a dead server of {region}"), Condition::Warning)
+    } else {
+        (region.to_string(), Condition::FailedOver)
+    };
+    let text = format!("some users still get errors from {what}");
+    let finding = survey.finding(FindingKind::CACHED, region.as_str(), text);
+    Some(
+        finding
+            .because(word_caches(left))
+            .with_condition(condition)
+            .explained(Some(FindingKind::STOPPED_EARLY)),
+    )
+}
+
+pub(super) fn word_caches(left: Duration) -> String {
+    let left = human_duration(left);
+    format!("resolvers may send users there for another {left}")
+}
+
+impl ClusterState {
+    /// For how much longer the incident of a region counts the users of a service as affected, if that end is known.
+    pub(crate) fn errors_from_caches(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Option<Duration> {
+        let (_, impact) = self.incidents.current(&service.config().name, region)?;
+        let left = impact.affected.time_left(self.moment().elapsed)?;
+        Some(Duration::from_secs(left.div_ceil(1_000)))
+    }
+}

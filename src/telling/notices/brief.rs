@@ -1,0 +1,306 @@
+//! The short form of each notice: a title, and up to three lines on what users get, until when, and what the reader must do.
+//!
+//! The leader words it when it logs the notice, so a message that is sent late still says what was true then.
+
+use std::collections::BTreeSet;
+
+use quorate_rules::{
+    Brief, GroupKind, NoticeChange, Occasion, Priority, ServiceName, Topic, abbreviate,
+};
+
+use crate::findings::finding::Finding;
+use crate::findings::topic::TopicMeaning;
+use crate::notices::group::{Group, Member};
+use crate::state::ClusterState;
+use crate::status::prospect::{Course, Prospect, Users, priority_of};
+use crate::status::situation::{Situation, most_pressing, word_priority};
+use crate::wording::spoken::{Subject, sentence};
+
+/// The longest title, in characters. A channel puts the cluster's name and a mark before it.
+const TITLE_LIMIT: usize = 68;
+/// The longest line, in characters. The page has the rest.
+const LINE_LIMIT: usize = 140;
+
+/// What the cluster's own trouble means for users.
+const UNNOTICED: &str = "Users notice nothing of this.";
+
+impl ClusterState {
+    /// Gives a brief to each change that people get as it is, and to each alarm. `own` is what the leader has found itself.
+    pub fn add_briefs(&self, changes: &mut [NoticeChange], own: &[Finding]) {
+        if !self.version().number.has_briefs() {
+            return;
+        }
+        for change in changes {
+            match change {
+                NoticeChange::Begins {
+                    topic,
+                    group,
+                    brief,
+                    ..
+                } if group.is_none() || is_alarm(topic) || self.notices.is_open_alone(topic) => {
+                    let found = self.brief_of_beginning(&[topic], own);
+                    *brief = found.map(|found| Box::new(finish(found, &[topic])));
+                }
+                NoticeChange::Ends { topic, text, brief } if self.notices.is_open_alone(topic) => {
+                    let found = self.brief_of_end(&[topic], text);
+                    *brief = Some(Box::new(finish(found, &[topic])));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// That of a summary.
+    pub(super) fn brief_of_group(&self, group: &Group, occasion: Occasion) -> Option<Brief> {
+        if !self.version().number.has_briefs() {
+            return None;
+        }
+        let topics = |is_meant: &dyn Fn(&Member) -> bool| -> Vec<&Topic> {
+            let meant = group.members().filter(|member| is_meant(member));
+            meant.map(|member| &member.topic).collect()
+        };
+        let (all, open) = (topics(&|_| true), topics(&|member| !member.is_over));
+        let brief = match &group.kind {
+            GroupKind::Outage { .. } if occasion == Occasion::Consequence => {
+                self.brief_of_beginning(&topics(&|it| group.is_consequence(it)), &[])?
+            }
+            GroupKind::Outage { incident, region } => {
+                self.brief_of_outage(group, *incident, region, occasion)
+            }
+            _ if group.members().all(Member::is_switch) => self.brief_of_switches(&all)?,
+            _ if open.is_empty() => self.brief_of_ended_wave(group, &all)?,
+            _ => self.brief_of_beginning(&open, &[])?,
+        };
+        Some(finish(brief, &all))
+    }
+
+    fn brief_of_ended_wave(&self, group: &Group, topics: &[&Topic]) -> Option<Brief> {
+        let first = group.members().next()?;
+        let mut brief = self.brief_of_end(topics, &self.resolved_text(&first.topic));
+        // People have not heard of its beginning.
+        if first.is_news() && brief.lines.len() < 3 && !first.text.is_empty() {
+            let past = without_name(&first.text, &first.topic);
+            brief.lines.insert(1, sentence(&format!("it was: {past}")));
+        }
+        Some(brief)
+    }
+
+    /// `None` if their findings have just ended.
+    fn brief_of_beginning(&self, topics: &[&Topic], own: &[Finding]) -> Option<Brief> {
+        let first = *topics.first()?;
+        if matches!(first.plain(), Topic::Switch { .. }) {
+            return self.brief_of_switches(topics);
+        }
+        let prospects = self.prospects_behind(topics);
+        let situation = Situation::new(&prospects, &[], self.moment().wall);
+        if is_alarm(first) && situation.outlook.is_some() {
+            let mut brief = brief_of_situation(title_of_alarm(&prospects), situation, &prospects);
+            brief.is_repetition = self.has_outage_said(&prospects, |cause| cause == brief.cause);
+            return Some(brief);
+        }
+
+        let finding = self.finding_behind(first, own)?;
+        let subject = Subject::of(prospects.iter().map(|prospect| &prospect.service));
+        let (title, detail) = title_of_finding(&finding, &subject);
+        let is_restore = *first == Topic::Frozen(None) && self.is_restore_unconfirmed();
+        let (priority, next_step) = if is_restore {
+            (
+                Priority::Act,
+                "Act now: check the services, and unfreeze.".to_owned(),
+            )
+        } else if situation.outlook.is_some() {
+            (situation.priority, situation.next_step)
+        } else if first.is_planned() {
+            (Priority::Info, "This is planned work.".to_owned())
+        } else {
+            let priority = priority_of(&[Finding {
+                explained_by: None,
+                ..finding.clone()
+            }]);
+            let priority = priority.min(Priority::Later);
+            (priority, word_priority(priority).to_owned())
+        };
+        let users = match (first.service(), finding.kind.0.stake) {
+            (Some(_), Some(stake))
+                if priority == Priority::Later
+                    || situation.outlook.is_none() && !first.is_planned() =>
+            {
+                format!("{} But {stake}.", situation.users)
+            }
+            (Some(_), _) => situation.users,
+            (None, _) if is_restore => "DNS stays as it is, and nothing fails over.".to_owned(),
+            (None, _) => UNNOTICED.to_owned(),
+        };
+        let lines = [Some(users), detail, Some(next_step)];
+        let mut brief = Brief::new(title, lines.into_iter().flatten(), priority);
+        if is_alarm(first) {
+            Course::Settled.word().clone_into(&mut brief.cause);
+        }
+        Some(brief)
+    }
+
+    /// `text` is the end of the first notice.
+    fn brief_of_end(&self, topics: &[&Topic], text: &str) -> Brief {
+        let first = topics[0];
+        if let Some(brief) = self.brief_of_switches(topics) {
+            return brief;
+        }
+        let subject = Subject::of(names_of(topics));
+        let text = without_name(text, first);
+        // What users still suffer has a line of its own.
+        let text = text.split("; but ").next().unwrap_or(text);
+        let (title, detail) = match (first.service(), format!("{subject}: {text}")) {
+            (None, _) if fits(text) => (headline(text), None),
+            (Some(_), title) if fits(&title) => (title, None),
+            (None, _) => (
+                format!("The alert `{}` is over", first.word()),
+                Some(sentence(text)),
+            ),
+            (Some(_), _) => (
+                format!("{subject}: the alert `{}` is over", first.word()),
+                Some(text.to_owned()),
+            ),
+        };
+
+        let prospects = self.prospects_behind(topics);
+        let situation = Situation::new(&prospects, &[], self.moment().wall);
+        let mut brief = if situation.outlook.is_some() {
+            brief_of_situation(title, situation, &prospects)
+        } else {
+            let users = (!prospects.is_empty()).then_some(situation.users);
+            let lines = [
+                users,
+                detail,
+                Some(word_priority(Priority::Good).to_owned()),
+            ];
+            Brief::new(title, lines.into_iter().flatten(), Priority::Good)
+        };
+        brief.is_repetition = is_alarm(first) && self.has_outage_said(&prospects, |_| true);
+        brief
+    }
+
+    fn prospects_behind(&self, topics: &[&Topic]) -> Vec<Prospect> {
+        let names = names_of(topics).into_iter();
+        names.filter_map(|name| self.prospect_of(name)).collect()
+    }
+
+    fn finding_behind(&self, topic: &Topic, own: &[Finding]) -> Option<Finding> {
+        let findings = match topic.service() {
+            Some(name) => self.findings(self.services().get(name)?),
+            None => [self.cluster_findings(), own.to_vec()].concat(),
+        };
+        let key = topic.key();
+        findings.into_iter().find(|finding| finding.key() == key)
+    }
+
+    /// Whether each of these services is in an outage whose last alert was urgent, and had such a cause.
+    fn has_outage_said(&self, prospects: &[Prospect], is_cause: impl Fn(&str) -> bool) -> bool {
+        let is_said = |prospect: &Prospect| {
+            self.notices.groups().values().any(|group| {
+                matches!(group.kind, GroupKind::Outage { .. })
+                    && group.channel.is_none()
+                    && group.services.contains_key(&prospect.service)
+                    && group.was_urgent()
+                    && group
+                        .last_said
+                        .as_ref()
+                        .is_some_and(|(_, cause)| is_cause(cause))
+            })
+        };
+        !prospects.is_empty() && prospects.iter().all(is_said)
+    }
+}
+
+fn is_alarm(topic: &Topic) -> bool {
+    !topic.is_planned() && topic.kind().notice().is_some_and(|notice| notice.is_alarm)
+}
+
+fn names_of<'t>(topics: &[&'t Topic]) -> BTreeSet<&'t ServiceName> {
+    topics.iter().filter_map(|topic| topic.service()).collect()
+}
+
+fn without_name<'t>(text: &'t str, topic: &Topic) -> &'t str {
+    let prefix = topic.service().map(|name| format!("{name}: "));
+    text.strip_prefix(&prefix.unwrap_or_default())
+        .unwrap_or(text)
+}
+
+fn fits(title: &str) -> bool {
+    title.chars().count() <= TITLE_LIMIT
+}
+
+fn headline(text: &str) -> String {
+    sentence(text).trim_end_matches('.').to_owned()
+}
+
+/// Cuts it to size, and names its service.
+fn finish(mut brief: Brief, topics: &[&Topic]) -> Brief {
+    brief.title = abbreviate(&brief.title, TITLE_LIMIT);
+    for line in &mut brief.lines {
+        *line = abbreviate(line, LINE_LIMIT);
+    }
+    let names = names_of(topics);
+    if names.len() == 1 {
+        brief.service = names.first().copied().cloned();
+    }
+    brief
+}
+
+pub(super) fn brief_of_situation(
+    title: String,
+    situation: Situation,
+    prospects: &[Prospect],
+) -> Brief {
+    let priority = situation.priority;
+    let cause = most_pressing(prospects).map_or("", |pressing| pressing.course.word());
+    Brief {
+        cause: cause.to_owned(),
+        ..Brief::new(title, situation.lines(), priority)
+    }
+}
+
+/// Names the services that have the most pressing course.
+pub(super) fn title_of_alarm(prospects: &[Prospect]) -> String {
+    let Some(Prospect { course, users, .. }) = most_pressing(prospects) else {
+        return String::new();
+    };
+    let alike = prospects
+        .iter()
+        .filter(|it| it.course.rank() == course.rank());
+    let subject = Subject::of(alike.map(|prospect| &prospect.service));
+    let state = match users {
+        _ if *course == Course::AllDown => return format!("All regions of {subject} are down"),
+        Users::Errors => subject.with("is down", "are down"),
+        Users::NoWrites => subject.with("takes no writes", "take no writes"),
+        Users::SomeErrors | Users::Cached => subject.with("fails in part", "fail in part"),
+        Users::Unknown | Users::Served => subject.with("has a switch", "have switches"),
+    };
+    let demand = match course {
+        Course::Approval { .. } => {
+            subject.choose("waits for your approval", "wait for your approval")
+        }
+        _ if course.needs_person() => subject.choose("needs you", "need you"),
+        _ => return state,
+    };
+    let link = if users.suffer() { ", and" } else { " that" };
+    format!("{state}{link} {demand}")
+}
+
+/// The title, and the line that has the rest of the finding.
+fn title_of_finding(finding: &Finding, subject: &Subject) -> (String, Option<String>) {
+    let cause = finding.cause.clone().filter(|cause| !cause.is_empty());
+    let why = cause.map(|cause| format!("Why: {cause}"));
+    let in_own_words = match finding.service {
+        Some(_) => format!("{subject}: {}", finding.text),
+        None => headline(&finding.text),
+    };
+    let condition = format!("{subject} {}", finding.condition.predicate(subject.count));
+    if finding.restates_condition {
+        (condition, why)
+    } else if fits(&in_own_words) {
+        (in_own_words, why)
+    } else {
+        // The beginning of a finding says the most.
+        (in_own_words, Some(finding.to_string()))
+    }
+}

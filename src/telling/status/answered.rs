@@ -1,0 +1,95 @@
+//! What the nameservers of a service are known to answer. A decision alone does not count: its provider may take minutes.
+
+use std::collections::BTreeSet;
+
+use quorate_rules::{
+    OutsideChange, Placement, Progress, Record, RecordDelivery, RecordValue, RegionName,
+    ServiceState, TargetName,
+};
+
+use crate::incident::exposure::are_answers_known;
+use crate::incident::late_nameservers::placements_since_publication;
+use crate::state::ClusterState;
+
+impl ClusterState {
+    /// The regions that DNS sends users to, in the order of the file.
+    pub fn answered_regions<'s>(&self, service: &'s ServiceState) -> Vec<&'s RegionName> {
+        let regions = service.config().regions.iter().map(|region| &region.name);
+        let is_answered = |region: &&RegionName| {
+            are_answers_known(service)
+                && self.is_answered(service, &TargetName::region(region))
+                && !is_awaited(service, region)
+                && !has_only_foreign_values(service)
+        };
+        regions.filter(is_answered).collect()
+    }
+
+    /// The values of the file that DNS answers. Somebody may have added others.
+    pub fn answered_values(&self, service: &ServiceState) -> Vec<RecordValue> {
+        let earlier = self.earlier_placement(service);
+        let delivery = service.delivery();
+        let mut values = vec![];
+        for record in &service.config().records {
+            let known = delivery.record(record);
+            let change = known.map_or_else(|| delivery.changes().next(), RecordDelivery::change);
+            if let Some(change) = change.filter(|it| it.is_foreign || it.has_all_targets()) {
+                values.extend(found_values(service, record, change));
+                continue;
+            }
+            let is_answered = known.is_none_or(|it| it.progress() == Progress::Answered);
+            let earlier = earlier.as_ref().filter(|_| !is_answered);
+            let present = service
+                .placement()
+                .filter(|_| earlier.is_none() || known.is_some_and(has_arrived));
+            let answer = |placed: &Placement| placed.answer(service.config(), record);
+            let answers = earlier.into_iter().chain(present).filter_map(answer);
+            values.extend(answers.flat_map(|answer| answer.values));
+        }
+        values
+    }
+}
+
+/// Whether the open switch brings in the region, and no nameserver has followed yet.
+fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
+    let delivery = service.delivery();
+    let was_published = || {
+        let published = placements_since_publication(service).pop();
+        published.is_none_or(|placement| placement.has(region))
+    };
+    service.open().is_some()
+        && service.has_traffic(region)
+        && !delivery.records().iter().any(has_arrived)
+        && delivery.found_targets().all(|it| it.region != *region)
+        && !was_published()
+}
+
+/// Whether a nameserver answers the decision in effect for this record.
+fn has_arrived(record: &RecordDelivery) -> bool {
+    record.progress() == Progress::Answered && !record.is_skipped()
+        || record.answers().iter().any(|line| line.agrees)
+}
+
+fn has_only_foreign_values(service: &ServiceState) -> bool {
+    let delivery = service.delivery();
+    let elsewhere = delivery.changes().filter(|change| change.is_elsewhere);
+    service.config().has_records() && elsewhere.count() == service.config().records.len()
+}
+
+fn found_values(
+    service: &ServiceState,
+    record: &Record,
+    change: &OutsideChange,
+) -> BTreeSet<RecordValue> {
+    let mut found = BTreeSet::new();
+    for region in &service.config().regions {
+        let is_found = |value: &&RecordValue| {
+            change.targets.contains(&TargetName {
+                region: region.name.clone(),
+                server: value.address(),
+            })
+        };
+        let values = region.values.get(&record.rtype).into_iter().flatten();
+        found.extend(values.filter(is_found).cloned());
+    }
+    found
+}
