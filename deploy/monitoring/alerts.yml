@@ -31,6 +31,22 @@ groups:
         expr: |
           min by (service, region) (min_over_time(quorate_region_verdict[5m]) and on (instance) quorate_state_age_seconds <= 30) < 0
           unless on (region) (quorate_region_drained > 0 and on (instance) quorate_state_age_seconds <= 30)
+      - record: quorate:urgent_finding
+        # The states after `unless` are intended, or have their own alert.
+        expr: |
+          max by (service, kind, subject) (quorate_finding{severity="urgent",service!="",kind!~"stuck|drift"})
+          unless on (service) (
+            (
+              quorate_service_observe_only > 0
+              or quorate_service_blocked > 0
+              or quorate_service_deploying > 0
+              or quorate_service_overload > 0
+              or quorate_service_no_writes > 0
+              or quorate_service_switch_held > 0
+            ) and on (instance) quorate_state_age_seconds <= 30
+          )
+      - record: quorate:users_in_dead_region
+        expr: max by (service, region) (label_replace(quorate:urgent_finding{kind="region-down"}, "region", "$1", "subject", "(.*)"))
       - alert: QuorateFailoverBlocked
         # A deploy may have the application down for five minutes, while another region lives.
         expr: |
@@ -49,20 +65,17 @@ groups:
         annotations:
           summary: "{{ $labels.service }}: regions or servers die in turn as they get traffic"
           action: "quoratectl explain {{ $labels.service }}"
+      - alert: QuorateFailoverLate
+        # One outage is one page, however many services wait for the provider.
+        expr: count by (region) (quorate:users_in_dead_region)
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "Region {{ $labels.region }} has been down for two minutes, and DNS still sends users there"
+          action: "quoratectl status"
       - alert: QuorateUrgent
-        # Any urgent finding without an alert of its own, such as a dead region that a stuck record still answers.
-        expr: |
-          max by (service) (quorate_finding{severity="urgent",service!="",kind!~"stuck|drift"})
-          unless on (service) (
-            (
-              quorate_service_observe_only > 0
-              or quorate_service_blocked > 0
-              or quorate_service_deploying > 0
-              or quorate_service_overload > 0
-              or quorate_service_no_writes > 0
-              or quorate_service_switch_held > 0
-            ) and on (instance) quorate_state_age_seconds <= 30
-          )
+        # Such as a dead server that a stuck record still answers.
+        expr: max by (service) (quorate:urgent_finding) unless on (service) quorate:users_in_dead_region
         for: 2m
         labels: { severity: page }
         annotations:
@@ -112,7 +125,9 @@ groups:
           summary: "{{ $labels.service }}: an approval, a rule or a failed step holds a switch"
           action: "quoratectl switch show {{ $labels.service }}"
       - alert: QuorateSwitchStuck
-        expr: max by (service) (quorate_service_switch_open unless on (instance, service) quorate_service_switch_held and on (instance) quorate_state_age_seconds <= 30) > 0
+        expr: |
+          max by (service) (quorate_service_switch_open unless on (instance, service) quorate_service_switch_held and on (instance) quorate_state_age_seconds <= 30) > 0
+          unless on (service) quorate:users_in_dead_region
         for: 5m
         labels: { severity: page }
         annotations:
