@@ -1,5 +1,6 @@
 //! What each type of channel sends, and what it says when that fails.
 
+mod alerts;
 mod apprise;
 mod email;
 mod mail_servers;
@@ -10,11 +11,11 @@ use std::sync::{Arc, Mutex};
 
 use quorate::config;
 use quorate::notify::{Channel, Message, Progress};
-use quorate::rules::{Occasion, Topic};
+use quorate::rules::{Occasion, Priority, Topic};
 use quorate::telling::{Audience, Notice, Summary};
 use serde_json::json;
 
-use crate::common::fake_channels::{CHAT, FakeChannels, PAGER, PHONE};
+use crate::common::fake_channels::{CHAT, FakeChannels, PAGER, PHONE, title_of_ntfy};
 use crate::common::fake_http::{Call, FakeHttp, Fault, Reply};
 
 const NODE: &str = "[node]\ncluster = 'prod'\nid = 1\nsite = 'rome'\ndata = '/d'\nlisten = '127.0.0.1:7700'\n\
@@ -70,9 +71,12 @@ async fn each_type_says_it_as_its_receiver_expects() {
             .await
             .unwrap();
         let call = calls.lock().unwrap().pop().unwrap();
-        let both = "⚠ app: region west is down\n✔ app: region west is down";
+        let title = "[prod] ⚠ app: region west is down";
         match channel.name.as_str() {
-            "chat" => assert_eq!(call.json(), json!({ "text": format!("[prod] {both}") })),
+            "chat" => assert_eq!(
+                call.json()["text"],
+                format!("{title}\n[prod] ✔ app: region west is down")
+            ),
             "pager" => {
                 let event = call.json();
                 assert_eq!(
@@ -83,7 +87,7 @@ async fn each_type_says_it_as_its_receiver_expects() {
                     (&event["dedup_key"], &event["routing_key"]),
                     (&json!("prod-0-7"), &json!("0123456789abcdef"))
                 );
-                assert_eq!(event["payload"]["summary"], "app: region west is down");
+                assert_eq!(event["payload"]["summary"], title);
                 channel.send(&cluster, &messages[1..]).await.unwrap();
                 let resolved = calls.lock().unwrap().pop().unwrap().json();
                 assert_eq!(
@@ -92,10 +96,10 @@ async fn each_type_says_it_as_its_receiver_expects() {
                 );
             }
             "phone" => {
-                assert_eq!(String::from_utf8(call.body.clone()).unwrap(), both);
+                assert_eq!(String::from_utf8(call.body.clone()).unwrap(), title);
                 assert_eq!(
-                    (call.header("title"), call.header("priority")),
-                    ("Quorate prod", "high")
+                    (title_of_ntfy(&call).as_deref(), call.header("priority")),
+                    (Some(title), "high")
                 );
                 assert_eq!(call.header("authorization"), "Bearer 0123456789abcdef");
             }
@@ -132,12 +136,8 @@ async fn long_texts_arrive_within_each_limit() {
         channel.send(&cluster, &batch).await.unwrap();
 
         let taken = fake.texts(path).concat();
-        if path == PAGER {
-            assert!(taken.ends_with('…'), "{taken}");
-        } else {
-            assert_eq!(taken.matches('é').count(), 2_000, "{kind}");
-            assert_eq!(taken.matches("the end").count(), 2, "{kind}");
-        }
+        let whole = taken.replace("&lt;", "<").matches(&long.text).count();
+        assert_eq!(whole, batch.len(), "{kind}: {taken}");
     }
 }
 
@@ -223,6 +223,16 @@ async fn a_program_gets_the_text() {
     assert_eq!(
         std::fs::read_to_string(&out).unwrap(),
         "[prod] ⚠ app: region west is down\n"
+    );
+    let alert = alerts::alert(Priority::Watch);
+    channels(&config(""), "")[0]
+        .send(&cluster, &[alert])
+        .await
+        .unwrap();
+    assert_eq!(
+        std::fs::read_to_string(&out).unwrap(),
+        "[prod] ⚠ Region west is down: app is moving to east\nUsers of app get errors.\nNothing to do now.\n\
+         https://rome.example.com/#service=app\nDetails: app: region west is down\n"
     );
     let failed = channels(&config(", 'fail'"), "")[0]
         .send(&cluster, &[message(false)])
@@ -311,6 +321,7 @@ fn summary(occasion: Occasion, topics: &[&str], earlier: &[&str]) -> Notice {
         key: None,
         repeats: None,
         summarised_for: vec![],
+        brief: None,
     }
 }
 
@@ -358,7 +369,10 @@ async fn a_pager_rings_for_what_was_over_before_its_first_summary() {
         .unwrap();
     assert_eq!(
         fake.texts(PAGER),
-        ["trigger many services", "resolve many services"]
+        [
+            "trigger [prod] ℹ many services",
+            "resolve [prod] ✔ many services"
+        ]
     );
 }
 

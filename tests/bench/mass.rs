@@ -92,9 +92,7 @@ fn recover_with_audience(fleet: &mut Fleet, earlier_posts: usize) {
 
     fleet.recover();
     until("the chat hears that the outage is over", MAX_WAIT, || {
-        fleet
-            .channels
-            .find(CHAT, "the outage of region west is over")
+        fleet.channels.find(CHAT, "Region west is up again")
     });
     sleep(LATE_POSTS);
     let posts = fleet.channels.texts(CHAT).len() - earlier_posts;

@@ -121,4 +121,9 @@ async fn json_is_as_documented() {
     compare_command("member-add", &["member", "add", "4=berlin@192.0.2.4:7700"]).await;
     compare_command("member-lead", &["member", "lead", "1"]).await;
     compare_command("history-audit", &["history", "audit"]).await;
+    compare_command(
+        "history-availability",
+        &["history", "availability", "--since", "2020-01-01"],
+    )
+    .await;
 }

@@ -11,7 +11,7 @@ use crate::cli::World;
 const UNMEASURED: &str = "not protected: gate:dynamodb-replica would hold a failover to us-east-1: sessions in us-east-1 is not \
                           known: not read yet";
 const BLOCKED: &str = "users are sent to a dead region; the rule gate:dynamodb-replica blocks the failover; region eu-west-3 is down \
-                       (2 of 3 sites report it down): status 503, expected 200";
+                       (seen from oslo and paris): status 503, expected 200";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn verdicts() {
@@ -33,7 +33,7 @@ async fn verdicts() {
         "app: eu-west-3 is active, epoch 1, serving\n\
          users are sent to a dead region\n\
          the rule gate:dynamodb-replica blocks the failover\n\
-         region eu-west-3 is down (2 of 3 sites report it down): status 503, expected 200\n\
+         region eu-west-3 is down (seen from oslo and paris): status 503, expected 200\n\
          UNMEASURED\n\
          next: quoratectl explain app\n\
          \n\

@@ -39,11 +39,11 @@ async fn another_node_delivers_what_the_leader_cannot() {
     let event = events.find(|line| line.contains("olleh")).unwrap();
     assert!(!event.contains('\u{202e}'), "{event}");
     cluster.ctl(&["unfreeze"]).ok();
-    fake.wait_for(CHAT, "automatic switches are allowed again");
+    fake.wait_for(CHAT, "Automatic switches are allowed again");
 
     cluster.ctl(&["freeze", "--reason", FORBIDDEN_WORD]).ok();
     fake.wait_for(CHAT, "a notice `frozen` began");
-    fake.wait_for(PAGER, "trigger a notice `frozen` began");
+    fake.wait_for(PAGER, "trigger [e2e] ℹ a notice `frozen` began");
 
     for (node, expected) in [(1, "\u{fffd}backwards"), (2, "\\u202ebackwards")] {
         until("the log has the answer as text", SOON, || {
@@ -55,8 +55,8 @@ async fn another_node_delivers_what_the_leader_cannot() {
     cluster.leader();
     let tested = cluster.ctl(&["notify", "test"]);
     assert_eq!(tested.exit, 5, "node 1 is silent: {}", tested.json);
-    fake.wait_for(PAGER, "trigger a test message from node 2");
-    fake.wait_for(PAGER, "resolve a test message from node 2");
+    fake.wait_for(PAGER, "trigger [e2e] ✔ A test message from node 2");
+    fake.wait_for(PAGER, "resolve [e2e] ✔ A test message from node 2");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -70,13 +70,19 @@ async fn a_failing_channel_is_reported_on_the_others() {
     cluster.ctl(&["freeze", "--reason", "a move"]).ok();
     fake.wait_for(PAGER, "a move");
 
-    fake.wait_for(PAGER, "trigger no node can send to the channel `chat`");
+    fake.wait_for(
+        PAGER,
+        "trigger [e2e] ⚠ No node can send to the channel `chat`",
+    );
     cluster.ctl(&["unfreeze"]).ok();
-    fake.wait_for(PAGER, "resolve automatic switches are allowed again");
+    fake.wait_for(
+        PAGER,
+        "resolve [e2e] ✔ Automatic switches are allowed again",
+    );
 
     fake.bring_up(CHAT);
     fake.wait_for(CHAT, "a move");
-    fake.wait_for(PAGER, "resolve the channel `chat`");
+    fake.wait_for(PAGER, "resolve [e2e] ✔ The channel `chat`");
     let log = cluster.nodes[0].log();
     assert!(!log.contains("a-secret-of-the-url"), "{log}");
 }

@@ -1,4 +1,5 @@
-//! A region dies for many services: people get one message and its end, a webhook gets all, and a command prints the post-mortem.
+//! A region dies for many services: people get three alerts, a webhook gets all notices, and commands print the post-mortem and the
+//! availability.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::cluster::backup::restore;
 use crate::cluster::stage::{Health, POLICY, Regions};
 use crate::common::cluster::{Cluster, Place, ZONE, make_person, rfc2136, until};
 use crate::common::dns_server::DnsServer;
@@ -15,6 +17,9 @@ use crate::common::fake_http::{FakeHttp, Reply};
 
 const SERVICES: usize = 12;
 const MAX_WAIT: Duration = Duration::from_mins(2);
+const BEGUN: &str = "[e2e] ⚠ Region west is down: 12 services are moving to east";
+const SERVED: &str = "[e2e] ✔ All 12 services now run in region east";
+const OVER: &str = "[e2e] ✔ Region west is up again";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "tier: changed"]
@@ -46,20 +51,26 @@ async fn one_outage_is_one_incident() {
             webhook.address
         ),
     ];
-    let cluster = Cluster::single(Place::local(settings.concat()));
+    let place = Place::local(settings.concat());
+    let mut cluster = Cluster::single(place.clone());
     let regions = Regions::start().await;
     apply_all(&cluster, &regions, &names);
 
     regions.west.set(Health::Closed);
     for channel in [CHAT, PAGER, PHONE] {
-        people.wait_for(channel, "region west is down for 12 services");
+        people.wait_for(channel, BEGUN);
     }
-    people.wait_for(CHAT, "DNS answers east: app-");
+    until("the chat hears that users are served", MAX_WAIT, || {
+        people.find(CHAT, SERVED)
+    });
     regions.west.set(Health::Up);
-    people.wait_for(PAGER, "resolve the outage of region west is over");
-    people.wait_for(CHAT, "✔ the outage of region west is over");
-    let posts = people.texts(CHAT);
-    assert!(posts.len() <= 5, "{posts:#?}");
+    people.wait_for(PAGER, &format!("resolve {OVER}"));
+    people.wait_for(CHAT, OVER);
+    assert_eq!(titles(&people, CHAT), [BEGUN, SERVED, OVER]);
+    assert_eq!(
+        titles(&people, PAGER),
+        [format!("trigger {BEGUN}"), format!("resolve {OVER}")]
+    );
 
     let about = |topic: &str| -> Vec<Value> {
         let notices = notices.lock().unwrap();
@@ -77,6 +88,60 @@ async fn one_outage_is_one_incident() {
         assert_eq!(json!(fields), json!(["west", "east", ["east"], 2]));
     }
     check_history(&cluster);
+
+    let down = downtimes(&cluster);
+    for (name, down) in &down {
+        let one = cluster
+            .ctl(&["history", "incidents", "1", "--service", name])
+            .ok();
+        assert_eq!(one["services"][0]["affected_ms"], *down, "{name}");
+    }
+    assert!(
+        down.len() == SERVICES && down.values().all(|ms| *ms >= 30_000),
+        "{down:?}"
+    );
+    cluster.node(1).kill();
+    cluster.node(1).start();
+    cluster.leader();
+    assert_eq!(downtimes(&cluster), down, "after a restart");
+
+    replace_the_node(&mut cluster, place);
+    assert_eq!(downtimes(&cluster), down, "after a restore");
+    people.wait_for(CHAT, "The restore waits for a person's confirmation");
+}
+
+/// Those of a channel's alerts, except for the one about the node's short certificate.
+fn titles(people: &FakeChannels, channel: &str) -> Vec<String> {
+    let texts = people.texts(channel).join("\n");
+    let titles = texts
+        .lines()
+        .filter(|it| it.contains("[e2e]") && !it.contains("certificate"));
+    titles.map(str::to_owned).collect()
+}
+
+/// In ms, by service.
+fn downtimes(cluster: &Cluster) -> BTreeMap<String, u64> {
+    let answer = cluster.ctl(&["history", "availability"]).ok();
+    let figure = |it: &Value| Some((it["service"].as_str()?.to_owned(), it["down_ms"].as_u64()?));
+    let services = answer["services"].as_array().unwrap().iter();
+    services.map(|it| figure(it).unwrap()).collect()
+}
+
+fn replace_the_node(cluster: &mut Cluster, place: Place) {
+    let backup = cluster.dir().join("prod.backup").display().to_string();
+    cluster.ctl(&["backup", &backup]).ok();
+    cluster.node(1).kill();
+    cluster.add_node(place);
+    let confirmed = [
+        &backup,
+        "--without-revocations",
+        "--yes",
+        "--reason",
+        "a fire",
+    ];
+    restore(cluster, 2, &confirmed).ok();
+    cluster.node(2).start();
+    cluster.leader();
 }
 
 fn apply_all(cluster: &Cluster, regions: &Regions, names: &[String]) {

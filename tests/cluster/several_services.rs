@@ -126,26 +126,31 @@ async fn each_owner_hears_of_their_services_and_of_no_other() {
 
     stage.brochures.west.set(Health::Closed);
     for channel in [CHAT, PHONE] {
-        people.wait_for(channel, "region west is down for 3 services");
+        people.wait_for(channel, "Region west is down: 3 services are moving");
     }
     // The node's short certificate concerns every service.
-    people.wait_for(PAGER, "the certificate of node 1");
-    assert_eq!(people.find(PAGER, "region west"), None);
+    people.wait_for(PAGER, "certificate of node 1");
+    assert_eq!(people.find(PAGER, "west"), None);
 
     stage.shops.west.set(Health::Closed);
-    people.wait_for(PAGER, "region west is down for 3 services");
-    people.wait_for(CHAT, "region west is down for 6 services");
+    people.wait_for(PAGER, "Region west is down: 3 services are moving");
+    // Whether users of the brochures still suffer depends on the time.
+    until("the chat hears of all six services", MAX_WAIT, || {
+        people
+            .find(CHAT, "6 services")
+            .or_else(|| people.find(CHAT, "3 other services work"))
+    });
 
     // The shops' page ends, although the region stays down for the others.
     stage.shops.west.set(Health::Up);
-    people.wait_for(PAGER, "resolve the outage of region west is over");
+    people.wait_for(PAGER, "resolve [e2e] ✔ Region west is up again");
     let (paged, phoned) = (people.texts(PAGER).concat(), people.texts(PHONE).concat());
     assert!(
         BROCHURES.iter().all(|name| !paged.contains(name)),
         "{paged}"
     );
     assert!(
-        !phoned.contains("shop") && !phoned.contains("is over"),
+        !phoned.contains("shop") && !phoned.contains("up again"),
         "{phoned}"
     );
 

@@ -84,7 +84,13 @@ async fn a_person_approves_skips_and_retries() {
     assert_eq!(runs(), "prepare ");
 
     ctl("switch approve app --wait").refused(15);
-    channels.wait_for(CHAT, "fence is broken");
+    let alert = channels.wait_for(CHAT, "The step `fence` of the switch has failed");
+    assert!(
+        alert.contains("Act now: retry or skip that step."),
+        "{alert}"
+    );
+    let shown = ctl("switch show app").json.to_string();
+    assert!(shown.contains("fence is broken"), "{shown}");
     ctl("switch skip app promote --reason impatient").refused(3);
     ctl("switch skip app fence --reason unplugged --wait").refused(15);
     assert_eq!(ctl("switch abort app").refused(3)["reason"], "STEPS");

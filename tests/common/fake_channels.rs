@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
+use data_encoding::BASE64;
 use serde_json::json;
 
 use super::cluster::{SOON, until, write_secret};
@@ -54,16 +55,20 @@ impl Received {
         let text = match call.path.as_str() {
             CHAT => limited(&call.json()["text"], DISCORD_LIMIT)?,
             PHONE if body.len() > NTFY_LIMIT => return Err(400),
-            PHONE | DEAD_MAN => body.into_owned(),
+            PHONE => format!("{}\n{body}", title_of_ntfy(call).ok_or(400_u16)?),
+            DEAD_MAN => body.into_owned(),
             PAGER => {
                 let event = call.json();
                 let summary = limited(&event["payload"]["summary"], SUMMARY_LIMIT)?;
+                let lines = event["payload"]["custom_details"]["alert"].as_str();
+                let alert = format!("{summary}\n{}", lines.unwrap_or_default());
+                let alert = alert.trim_end();
                 let key = event["dedup_key"].to_string();
                 if event["event_action"] == "trigger" {
                     self.alerts.insert(key);
-                    format!("trigger {summary}")
+                    format!("trigger {alert}")
                 } else if self.alerts.remove(&key) {
-                    format!("resolve {summary}")
+                    format!("resolve {alert}")
                 } else {
                     // It drops a `resolve` without an open alert: its documents on the Events API v2.
                     return Ok(());
@@ -74,6 +79,13 @@ impl Received {
         self.texts.push((call.path.clone(), text));
         Ok(())
     }
+}
+
+/// The header `Title`, which is one encoded word of RFC 2047.
+pub fn title_of_ntfy(call: &Call) -> Option<String> {
+    let word = call.header("title").strip_prefix("=?UTF-8?B?")?;
+    let title = BASE64.decode(word.strip_suffix("?=")?.as_bytes());
+    String::from_utf8(title.ok()?).ok()
 }
 
 fn limited(text: &serde_json::Value, limit: usize) -> Result<String, u16> {
@@ -128,7 +140,7 @@ impl FakeChannels {
         self.received.lock().unwrap().down.remove(path);
     }
 
-    /// What a path has taken, the oldest first.
+    /// What a path has taken, the oldest first. An alert has its title in the first line.
     pub fn texts(&self, path: &str) -> Vec<String> {
         let received = self.received.lock().unwrap();
         let of_path = received.texts.iter().filter(|(to, _)| to == path);
@@ -145,5 +157,15 @@ impl FakeChannels {
         until(&format!("{path} gets `{part}`"), SOON * 3, || {
             self.find(path, part)
         })
+    }
+}
+
+impl Drop for FakeChannels {
+    fn drop(&mut self) {
+        if let (true, Ok(received)) = (std::thread::panicking(), self.received.lock()) {
+            for (path, text) in &received.texts {
+                println!("--- {path} took:\n{text}");
+            }
+        }
     }
 }

@@ -273,6 +273,57 @@ fn all_that_is_left_out_has_a_default() {
 }
 
 #[test]
+fn links_lead_to_the_page_url_or_to_the_port() {
+    let link = |settings: &str| {
+        let text = with(&read(EXAMPLE), "http = \"127.0.0.1:7701\"", settings);
+        let node = parse(&text)?.0.node;
+        Ok::<_, Vec<String>>(
+            node.page_url
+                .map(|url| url.of_node(&node.site, "n1.example.net:7700")),
+        )
+    };
+    for (settings, expected) in [
+        ("", Some("http://127.0.0.1:7701")),
+        ("http = 'off'", None),
+        ("http = '0.0.0.0:7701'", None),
+        (
+            "page_url = 'https://{site}.example.com/'",
+            Some("https://ovh-gra.example.com"),
+        ),
+        (
+            "page_url = 'https://{host}:8443/quorate'",
+            Some("https://n1.example.net:8443/quorate"),
+        ),
+        (
+            "page_url = 'http://127.0.0.1:8000'",
+            Some("http://127.0.0.1:8000"),
+        ),
+    ] {
+        assert_eq!(link(settings).unwrap().as_deref(), expected, "{settings}");
+    }
+    for (url, cause) in [
+        ("http://status.example.com", "signing in needs https://"),
+        ("https://{id}.example.com", "Only {site} and {host}"),
+        ("https://example.com/#top", "without `#`"),
+        ("https://exämple.com", "in ASCII"),
+        ("https://ada:hunter2@example.com", "user"),
+        ("https://example.com/a b", "percent-encode"),
+        ("https://example.com/a\\nb", "percent-encode"),
+        ("javascript:alert(1)", "does not begin with"),
+        ("example.com", "does not begin with"),
+        ("", "does not begin with"),
+    ] {
+        let said = link(&format!("page_url = \"{url}\""))
+            .expect_err(url)
+            .concat();
+        assert!(
+            said.starts_with("node.page_url: ") && said.contains(cause),
+            "{url}: {said}"
+        );
+    }
+}
+
+#[test]
 fn every_error_is_told_at_once_and_no_secret_with_it() {
     let text = read("tests/fixtures/nodes/many-errors.toml");
     let problems = config::parse(&text, &|_| None)

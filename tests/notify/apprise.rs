@@ -133,7 +133,7 @@ async fn the_recipe_reaches_each_service_and_text_stays_text() {
             .replace("&gt;", ">");
         assert_eq!(
             text.trim_end(),
-            "[prod] ⚠ app: region west is down\n✔ ＜users/all> ＠ada [help] (https[:]//x.example) ＆lt;b",
+            "[prod] ⚠ app: region west is down\n[prod] ✔ ＜users/all> ＠ada [help] (https[:]//x.example) ＆lt;b",
             "{body}"
         );
     }

@@ -1,15 +1,23 @@
 //! The channel `email`, with the settings of its guide.
 
-use std::time::Duration;
+use std::fs;
 
 use quorate::config;
-use quorate::notify::{Encryption, MailServer, Message, SendError};
+use quorate::notify::{Channel, Encryption, MailServer, Message, SendError};
+use quorate::rules::Priority;
 use serde_json::json;
+use tokio::runtime::{Builder, Runtime};
 
+use super::alerts::{LINK, alert};
 use super::mail_servers::{Heard, Mailpit, PASSWORD, fake, settings};
 use super::recipes::certify;
 use super::{NODE, channels, message};
-use crate::common::cluster::{Cluster, Place, write_secret};
+use crate::common::cluster::{Cluster, Place, SOON, until, write_secret};
+
+const OPS: &str = "RCPT TO:<ops@example.com>";
+const ADA: &str = "RCPT TO:<ada@example.com>";
+const FIRST: &str = "Message-ID: <quorate.first@example.com>";
+const SECOND: &str = "Message-ID: <quorate.second@example.com>";
 
 async fn send(settings: &str, message: Message) -> Result<(), SendError> {
     let channel = channels(settings, "").remove(0);
@@ -43,7 +51,8 @@ fn a_node_sends_a_thread_once_it_has_reloaded_the_right_password() {
     cluster.ctl(&["freeze", "--reason", "a move"]).ok();
     write_secret(&password, PASSWORD);
     cluster.nodes[0].reload();
-    let beginning = server.wait_for("a move");
+    let beginning = server.wait_for("are stopped by e2e");
+    assert!(beginning["Text"].as_str().unwrap().contains("a move"));
     cluster.ctl(&["unfreeze"]).ok();
     let end = server.wait_for("allowed again");
     assert_ne!(end["MessageID"], beginning["MessageID"]);
@@ -52,7 +61,7 @@ fn a_node_sends_a_thread_once_it_has_reloaded_the_right_password() {
     assert_eq!(end["Headers"]["References"][0], parent);
 
     cluster.ctl(&["notify", "test"]).ok();
-    server.wait_for("a test message from node 1");
+    server.wait_for("A test message from node 1");
     let printed = said + &cluster.nodes[0].log();
     assert!(!printed.contains("horse"), "{printed}");
 }
@@ -64,9 +73,13 @@ async fn a_mail_has_the_whole_notice_and_text_stays_text() {
         return;
     };
     let settings = format!("{}tls = 'implicit'\n", server.settings);
-    send(&settings, message(false)).await.unwrap();
+    send(&settings, alert(Priority::Act)).await.unwrap();
     let mail = server.wait_for("west");
-    assert_eq!(mail["Subject"], "[prod] ⚠ app: region west is down");
+    assert_eq!(
+        mail["Subject"],
+        "[prod] ⚠ Region west is down: app is moving to east"
+    );
+    assert_eq!(mail["Headers"]["Importance"][0], "high");
     assert_eq!(mail["MessageID"], "quorate.prod-0-7@example.com");
     assert_eq!(mail["Username"], "quorate@example.com");
     assert_eq!(mail["To"][0]["Address"], "ops@example.com");
@@ -76,7 +89,10 @@ async fn a_mail_has_the_whole_notice_and_text_stays_text() {
     );
     assert_eq!(
         mail["Text"].as_str().unwrap().trim_end(),
-        "⚠ app: region west is down\r\n\r\nCluster: prod\r\nService: app\r\nTopic:   region-down\r\nNoticed: 1970-01-01 00:00:00 UTC"
+        format!(
+            "Users of app get errors.\r\nNothing to do now.\r\n{LINK}\r\n\r\nDetails: app: region west is down\r\n\r\n\
+             Cluster: prod\r\nService: app\r\nTopic:   region-down\r\nNoticed: 1970-01-01 00:00:00 UTC"
+        )
     );
 
     let text = format!(
@@ -92,7 +108,7 @@ async fn a_mail_has_the_whole_notice_and_text_stays_text() {
     let mail = server.wait_for("odd");
     let subject = mail["Subject"].as_str().unwrap();
     assert!(
-        subject.len() < 200 && subject.contains("?q?=0A?= <b>é"),
+        subject.chars().count() <= 80 && subject.contains("?q?=0A?= <b>é"),
         "{subject}"
     );
     assert!(
@@ -188,15 +204,26 @@ async fn only_a_permanent_answer_to_the_mail_refuses_a_notice() {
 }
 
 #[tokio::test]
-async fn a_recipient_that_is_put_off_gets_its_mails_later_and_in_order() {
-    const OPS: &str = "RCPT TO:<ops@example.com>";
-    const ADA: &str = "RCPT TO:<ada@example.com>";
+async fn a_mail_has_the_priority_of_its_alert_and_the_link() {
     let dir = tempfile::tempdir().unwrap();
     let tls = certify(dir.path(), &["127.0.0.1"]);
-    let heard = Heard::default();
-    let server = fake(Some(tls), (ADA, 451), heard.clone()).await;
-    let settings = settings(dir.path(), server.address.port()) + "tls = 'implicit'";
-    let channel = channels(&settings, "").remove(0);
+    for (priority, headers) in [
+        (Priority::Act, ["Importance: high", "X-Priority: 1"]),
+        (Priority::Good, ["Importance: normal", "X-Priority: 3"]),
+        (Priority::Info, ["Importance: low", "X-Priority: 5"]),
+    ] {
+        let heard = Heard::default();
+        let server = fake(Some(tls.clone()), ("VRFY", 502), heard.clone()).await;
+        let settings = settings(dir.path(), server.address.port()) + "tls = 'implicit'";
+        send(&settings, alert(priority)).await.unwrap();
+        let heard = heard.lock().unwrap();
+        for wanted in [headers[0], headers[1], LINK] {
+            assert!(heard.iter().any(|line| line == wanted), "{heard:#?}");
+        }
+    }
+}
+
+async fn send_first_and_second(channel: &Channel) {
     for key in ["first", "second"] {
         let message = Message {
             key: key.to_owned(),
@@ -207,23 +234,64 @@ async fn a_recipient_that_is_put_off_gets_its_mails_later_and_in_order() {
             .await
             .unwrap();
     }
+}
 
-    let story = || -> Vec<String> {
-        let lines = heard.lock().unwrap().clone().into_iter();
-        lines
-            .filter(|line| line.starts_with("RCPT") || line.starts_with("Message-ID"))
-            .collect()
+/// Waits until the server has heard of so many recipients and mails, and compares them.
+#[track_caller]
+fn assert_story(heard: &Heard, wanted: &[&str]) {
+    let story = until("the server has all mails", SOON * 3, || {
+        let mut lines = heard.lock().unwrap().clone();
+        lines.retain(|line| line.starts_with("RCPT") || line.starts_with("Message-ID"));
+        (lines.len() >= wanted.len()).then_some(lines)
+    });
+    assert_eq!(story, wanted);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_recipient_that_is_put_off_gets_its_mails_later_and_in_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let tls = certify(dir.path(), &["127.0.0.1"]);
+    let heard = Heard::default();
+    let server = fake(Some(tls), (ADA, 451), heard.clone()).await;
+    let settings = settings(dir.path(), server.address.port()) + "tls = 'implicit'";
+    send_first_and_second(&channels(&settings, "").remove(0)).await;
+    assert_story(
+        &heard,
+        &[OPS, ADA, FIRST, OPS, SECOND, ADA, FIRST, ADA, SECOND],
+    );
+}
+
+#[test]
+fn mails_that_are_put_off_survive_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let tls = certify(dir.path(), &["127.0.0.1"]);
+    let spool = dir.path().join("mail");
+    let waiting = || fs::read_dir(&spool).unwrap().count();
+    // A runtime stands for a process: its tasks end with it.
+    let start = |runtime: &Runtime, refusal, heard: &Heard| {
+        let _entered = runtime.enter();
+        let server = runtime.block_on(fake(Some(tls.clone()), refusal, heard.clone()));
+        let settings = settings(dir.path(), server.address.port()) + "tls = 'implicit'";
+        let channel = channels(&settings, "").remove(0);
+        channel.keep_backlog_in(spool.clone());
+        (server, channel)
     };
-    let first = "Message-ID: <quorate.first@example.com>";
-    let second = "Message-ID: <quorate.second@example.com>";
-    let wanted = [OPS, ADA, first, OPS, second, ADA, first, ADA, second];
-    let arrival = async {
-        while story().len() < wanted.len() {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let _ = tokio::time::timeout(Duration::from_mins(1), arrival).await;
-    assert_eq!(story(), wanted);
+
+    let earlier = Builder::new_current_thread().enable_all().build().unwrap();
+    let (_server, channel) = start(&earlier, (ADA, 451), &Heard::default());
+    earlier.block_on(send_first_and_second(&channel));
+    drop(earlier);
+    assert_eq!(waiting(), 2);
+
+    // A crash can leave half a file, and a recipient may have left the settings.
+    fs::write(spool.join("0"), "ada@exa").unwrap();
+    fs::write(spool.join("1"), "eve@example.com\nSubject: old\r\n").unwrap();
+    let (later, heard) = (Runtime::new().unwrap(), Heard::default());
+    let _running = start(&later, ("VRFY", 502), &heard);
+    assert_story(&heard, &[ADA, FIRST, ADA, SECOND]);
+    until("no mail is left for the next start", SOON, || {
+        (waiting() == 0).then_some(())
+    });
 }
 
 #[test]

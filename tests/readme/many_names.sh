@@ -111,8 +111,8 @@ count_messages_up_to_an_outage() {
     await 'eu is down' "$scratch/chat" || fail 'the chat hears of an outage' laptop
     await 'eu is down' "$scratch/chat.pages" || fail 'an outage rings' laptop
     cat "$scratch"/chat{,.pages}
-    (($(sed '/eu is down/,$d' "$scratch/chat" | wc -l) <= 2)) || fail 'at most two messages' laptop
-    head -n 1 "$scratch/chat.pages" | grep -q 'eu is down for 3 services' || fail 'no page before the outage' laptop
+    (($(sed '/eu is down/,$d' "$scratch/chat" | grep -c '^\[') <= 2)) || fail 'at most two messages' laptop
+    head -n 1 "$scratch/chat.pages" | grep -q 'eu is down: 3 services' || fail 'no page before the outage' laptop
 }
 
 leave() {

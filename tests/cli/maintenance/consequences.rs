@@ -70,7 +70,43 @@ async fn a_file_names_the_window_and_the_drain_that_it_escapes_without_a_questio
         .await
         .ends(0);
     said.shows("app: this ends the window `Sat 02:00-04:00`");
-    said.shows("app: this ends the drain of us by ada");
+    said.shows("app: this ends its part in the drain of us by ada");
+}
+
+#[tokio::test]
+async fn a_drained_server_that_leaves_the_file_and_returns_is_still_drained() {
+    let both = file("app", "");
+    let world = World::of([both.clone()]).await;
+    world
+        .ctl(&format!("server drain {EU_2} --reason disks --wait 0s"))
+        .await
+        .ends(14);
+    fleet::lead(&world.fake);
+
+    let only_first = both
+        .replace("min_up = 1\n", "")
+        .replace(&format!(", '{EU_2}'"), "")
+        .replace(&format!(", {{ tcp = '{EU_2}:443' }}"), "");
+    let left = world.apply_file(&only_first, &["--yes"]).await.ends(0);
+    left.shows(&format!(
+        "That drain stays until `quoratectl server undrain {EU_2}`"
+    ));
+    assert!(!left.out.contains("this ends the drain"), "{left:?}");
+    fleet::lead(&world.fake);
+
+    for option in ["--dry-run", "--yes"] {
+        let back = world.apply_file(&both, &[option]).await.ends(0);
+        back.shows(&format!(
+            "app: still held by the drain of {EU_2} by ada (disks"
+        ));
+    }
+    world
+        .ctl("verdict get app")
+        .await
+        .shows("is drained by ada: disks");
+
+    let ended = world.ctl(&format!("server undrain {EU_2}")).await;
+    ended.shows(&format!("this ends the drain of {EU_2} by ada"));
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! What people do around an outage or maintenance, at cluster version 1. The test plays the leader.
 
+mod availability;
 mod consequences;
 mod home;
 mod operations;

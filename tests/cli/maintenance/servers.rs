@@ -87,7 +87,12 @@ async fn a_dead_server_that_a_freeze_holds_is_urgent_and_no_failover() {
         &world,
         r#"quorate_finding{service="app",kind="dead-server",subject="eu",severity="urgent",planned="false"} 1"#,
     );
-    expect(&world.fake, "urgent", "app sends users to a dead server.").await;
+    expect(
+        &world.fake,
+        "urgent",
+        "app sends users to a dead server in eu.",
+    )
+    .await;
 }
 
 /// A minute passes in which the probes of these addresses fail.

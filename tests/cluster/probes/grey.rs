@@ -15,6 +15,12 @@ use crate::common::fake_http::{FakeHttp, Reply};
 use crate::common::nginx::{nginx, write_chain};
 use crate::common::ports::free_port;
 
+#[track_caller]
+fn wait_for_warning(channels: &FakeChannels, cause: &str) {
+    let alert = channels.wait_for(CHAT, &format!("Why: {cause}"));
+    assert!(alert.contains("app: warning about region west"), "{alert}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "tier: changed"]
 async fn every_second_request_fails_behind_a_load_balancer() {
@@ -74,10 +80,7 @@ async fn every_second_request_fails_behind_a_load_balancer() {
             .wait_for(CHAT, "region west is degraded")
             .contains(&reason)
     );
-    channels.wait_for(
-        CHAT,
-        "warning about region west: the certificate expires in 6 days",
-    );
+    wait_for_warning(&channels, "the certificate expires in 6 days");
     let metrics = cluster.nodes[0].metrics();
     for line in [
         r#"quorate_region_degraded{service="app",region="west"} 1"#,
@@ -158,9 +161,6 @@ async fn a_warning_that_the_application_sends_becomes_an_alert() {
     let probe = |port| format!("http = 'http://127.0.0.1:{port}/'");
     cluster.apply(&service(&probe(west), &probe(east), ""));
 
-    channels.wait_for(
-        CHAT,
-        "warning about region west: eu uses the table in us-east-1",
-    );
+    wait_for_warning(&channels, "eu uses the table in us-east-1");
     cluster.check_switches(&["adopt"]);
 }
