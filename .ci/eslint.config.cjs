@@ -9,7 +9,7 @@ const STATUS_PAGE = 'src/**';
 module.exports = [
   // The caller chooses the files, also scripts without an extension.
   { ...js.configs.recommended, files: [() => true] },
-  { files: [STATUS_PAGE], languageOptions: { sourceType: 'script', globals: globals.browser } },
+  { files: [STATUS_PAGE], languageOptions: { globals: globals.browser } },
   { ignores: [STATUS_PAGE], languageOptions: { globals: globals.node } },
   // Tests hand functions to a browser.
   { files: ['tests/**'], languageOptions: { globals: globals.browser } },

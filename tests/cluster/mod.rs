@@ -46,6 +46,7 @@ mod observe;
 mod outdated;
 mod ovh;
 mod page;
+mod phone;
 mod preview;
 mod probes;
 mod program_budget;

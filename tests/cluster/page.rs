@@ -3,10 +3,11 @@
 use std::{fs, io::Read as _};
 
 use data_encoding::BASE64;
+use serde_json::Value;
 
 use crate::cluster::stage::{Health, POLICY, Regions};
-use crate::common::cluster::{Cluster, Node, ZONE};
-use crate::common::dns_server::DnsServer;
+use crate::common::cluster::{Cluster, EAST, Node, Place, RECORD, WEST, ZONE, rfc2136};
+use crate::common::dns_server::{DnsServer, update_zone};
 use crate::page::Viewer;
 
 fn status(node: &Node, headers: &str) -> String {
@@ -24,6 +25,46 @@ fn has_probe_series(node: &Node) -> bool {
         .expect("an answer");
     assert!(metrics.contains("quorate_region_verdict{"), "{metrics}");
     metrics.contains("quorate_probe_seconds_bucket")
+}
+
+fn failover_time(events: &Value) -> Option<u64> {
+    let is_failover = |event: &&Value| {
+        event["text"]
+            .to_string()
+            .contains("failover app: west -> east")
+    };
+    events.as_array()?.iter().find(is_failover)?["at"]["wall_ms"].as_u64()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
+async fn the_page_follows_a_record_that_somebody_edits() {
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
+    let regions = Regions::start().await;
+    let cluster = Cluster::single(Place::local(rfc2136(server.address(), server.address())));
+    cluster.apply(&regions.service(POLICY));
+    // Quorate would otherwise correct the record.
+    cluster.ctl(&["freeze", "app", "--reason", "by hand"]).ok();
+
+    for (value, address, active) in [
+        (EAST, EAST, &["east"][..]),
+        ("192.0.2.99", "somebody else's value", &[]),
+        (WEST, WEST, &["west"]),
+    ] {
+        let edit = format!("update delete {RECORD} A\nupdate add {RECORD} 30 A {value}\n");
+        update_zone(server.address(), ZONE, &edit);
+        Viewer::new(cluster.nodes[0].get("/overview", "")).until("grid", |grid| {
+            let row = &grid["rows"][0];
+            let regions = row["regions"].as_array().into_iter().flatten();
+            let shown: Vec<_> = regions
+                .filter(|it| it["role"] == "active")
+                .filter_map(|it| it["name"].as_str())
+                .collect();
+            row["address"] == address && shown == active
+        });
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -49,9 +90,7 @@ async fn the_page_shows_a_failover_and_the_loss_of_the_quorum() {
     }
     regions.west.set(Health::Closed);
     viewer.until("service", |app| app["headline"] == "east is active and up.");
-    viewer.until("timeline", |events| {
-        events.to_string().contains("failover app: west -> east")
-    });
+    let events = viewer.until("timeline", |events| failover_time(events).is_some());
 
     let others = || cluster.nodes.iter().filter(|node| node.id != alone);
     others().for_each(Node::stop);
@@ -69,6 +108,8 @@ async fn the_page_shows_a_failover_and_the_loss_of_the_quorum() {
     assert!(has_probe_series(node));
     others().for_each(Node::resume);
     viewer.until("cluster", |cluster| !cluster["leader"].is_null());
+    let later = Viewer::new(node.get("/overview", "")).until("timeline", Value::is_array);
+    assert_eq!(failover_time(&later), failover_time(&events));
 
     // From now on, other machines could reach the page of this node.
     let file = cluster.node(alone).home().join("node.toml");

@@ -1,32 +1,32 @@
 // Opens the details of services in Chromium: makes screenshots, and looks for mistakes of content, accessibility and layout.
 //
 // usage: node browser.mjs TOOLS SCREENSHOTS NAME=URL…
-// TOOLS has the npm packages. Each mistake is one line on standard output. The line `stop the node` asks for just that.
+// TOOLS has the npm packages. Each mistake is one line on standard output.
 // `QUORATE_BLESS=1 tests/run.sh page::details` renews the picture of the README. Look at it before you commit it.
 
 import { copyFile } from 'node:fs/promises';
 
-import { launch, report } from './chromium.mjs';
+import { ask, followFakeClock, launch, report } from './chromium.mjs';
 
 const [tools, screenshots, ...pages] = process.argv.slice(2);
 const { browser, audit } = await launch(tools);
-const STOP = 'stop the node';
 const DEVICES = {
   desktop: { size: { width: 1280, height: 720 }, unfoldedIn: 'light' },
   phone: { size: { width: 360, height: 740 }, unfoldedIn: 'dark' },
 };
 
-// What a reader sees `once` without a click, what `never` even after one, and which command a button `copies`.
+// What a reader sees `once` without a click, what `always` and what `never` after one, and which command a button `copies`.
 const SCENES = {
   calm: { fitsOneScreen: true, once: ['traffic moves to us-east-1'] },
   blocked: {
-    once: ['blocks the failover', 'database migration', 'status 503', '3 of 3 sites report it down', 'quoratectl unfreeze', 'switch start', 'for 5 m'],
+    once: ['blocks the failover', 'database migration', 'status 503', 'seen from oslo, paris and rome', 'quoratectl unfreeze', 'switch start', 'for 5 m'],
     copies: 'quoratectl unfreeze checkout-1',
   },
-  switch: { isInReadme: true, once: ['3 services send users to a dead region', '3 of 3 sites report it down'] },
+  switch: { isInReadme: true, once: ['3 services send users to a dead region', 'seen from oslo, paris and rome'] },
   draining: { once: ['new switches', 'every nameserver', 'region list'] },
   'no-quorum': { once: ['no quorum', 'reaches 1 of 3', 'probes of eu-west-3 fail'], never: ['of 3 sites'] },
   blind: { once: ['<b>run</b>'], neverCopies: 'quoratectl service remove api-1' },
+  hostile: { always: [['#service', '<b>503</b>'], ['#incidents', '<b>503</b>'], ['#incidents', 'still down']] },
   steps: { once: ['Lost writes'], copies: 'quoratectl switch retry app --expected-epoch 2 --wait' },
 };
 
@@ -43,7 +43,7 @@ function cutOffElements() {
   return boxes.filter(isCutOff).map((it) => it.outerHTML.slice(0, 100));
 }
 
-async function checkWords(tab, name, { once = [], never = [] }) {
+async function checkWords(tab, name, { once = [], always = [], never = [] }) {
   const expectCount = async (texts, wanted) => {
     const shown = await tab.innerText('main');
     for (const text of texts) {
@@ -54,6 +54,10 @@ async function checkWords(tab, name, { once = [], never = [] }) {
   await expectCount(once, 1);
   await unfold(tab, true);
   await expectCount([...never, '`', 'undefined', 'NaN'], 0);
+  for (const [part, text] of always) {
+    if (!(await tab.innerText(part)).includes(text)) report(name, `${part} lacks "${text}"`);
+  }
+  if (await tab.locator('main b').count() > 0) report(name, 'the text of an outsider became markup');
   await unfold(tab, false);
 }
 
@@ -98,8 +102,7 @@ for (const page of pages) {
   let hasNode = true;
   tab.on('console', (message) => hasNode && message.type() === 'error' && report(name, message.text()));
   tab.on('pageerror', (error) => report(name, error.stack));
-  // On a busy machine an event may be late, and the page would say that it has lost its node.
-  await tab.addInitScript(() => { performance.now = () => 0; });
+  await tab.addInitScript(followFakeClock);
   await tab.goto(url);
   await tab.waitForSelector('#sites .passed');
 
@@ -114,7 +117,7 @@ for (const page of pages) {
 
   // The test then stops the node, and the page must say so.
   hasNode = false;
-  console.log(STOP);
+  await ask('stop the node');
   await tab.evaluate(() => delete performance.now);
   const isLost = tab.getByText('This page has lost its node').waitFor({ timeout: 30000 });
   await isLost.catch(() => report(name, 'the page does not say that it has lost its node'));

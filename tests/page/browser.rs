@@ -1,7 +1,7 @@
 //! Chromium, driven by a script of this folder. Its npm packages are installed once, under the build directory.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -13,6 +13,19 @@ const PACKAGES: [&str; 2] = ["axe-core@4.14.1", "playwright-core@1.66.1"];
 /// Makes screenshots of these pages in `target/screenshots`, and returns what is wrong with the pages. The script
 /// says how it takes pages, and may ask for `stop`.
 pub fn check(script: &str, pages: &[String], stop: impl FnOnce()) -> Vec<String> {
+    let mut stop = Some(stop);
+    converse(script, pages, |_| {
+        stop.take().expect("the script asks once")();
+        String::new()
+    })
+}
+
+/// The same for a script that asks the test for things. An answer is one line.
+pub fn converse(
+    script: &str,
+    arguments: &[String],
+    mut answer: impl FnMut(&str) -> String,
+) -> Vec<String> {
     if !available("chromium", "chromium") {
         return vec![];
     }
@@ -31,16 +44,18 @@ pub fn check(script: &str, pages: &[String], stop: impl FnOnce()) -> Vec<String>
     let mut node = Command::new("node");
     node.arg(script)
         .args([tools, screenshots])
-        .args(pages)
+        .args(arguments)
+        .stdin(Stdio::piped())
         .stdout(Stdio::piped());
     let mut node = node.spawn().expect("node to run");
-    let (mut mistakes, mut stop) = (vec![], Some(stop));
+    let mut answers = node.stdin.take().expect("its input");
+    let mut mistakes = vec![];
     for line in BufReader::new(node.stdout.take().expect("its output"))
         .lines()
         .map_while(Result::ok)
     {
-        match stop.take_if(|_| line == "stop the node") {
-            Some(stop) => stop(),
+        match line.strip_prefix("? ") {
+            Some(request) => writeln!(answers, "{}", answer(request)).expect("node to listen"),
             None => mistakes.push(line),
         }
     }

@@ -2,8 +2,34 @@
 
 import { createRequire } from 'node:module';
 import { readFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 
 export const report = (place, text) => console.log(`${place}: ${text.replaceAll('\n', ' ')}`);
+
+let answers = null;
+
+// Asks the test for something, and waits for its answer.
+export async function ask(request) {
+  answers ??= createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+  console.log(`? ${request}`);
+  process.stdin.ref();
+  const { value, done } = await answers.next();
+  process.stdin.unref();
+  if (done) throw new Error('the test has ended');
+  return value;
+}
+
+// Runs in the page. The entries of a fake cluster have the wall time `WALL` of `tests/cli/fake.rs` plus their log time.
+export function followFakeClock() {
+  const { parse } = JSON;
+  JSON.parse = (text) => {
+    const parsed = parse(text);
+    if (parsed?.now) parsed.now.wall_ms = Date.UTC(2026, 10, 23, 12) + parsed.now.log_ms;
+    return parsed;
+  };
+  // On a busy machine an event may be late, and the page would say that it has lost its node.
+  performance.now = () => 0;
+}
 
 // `tools` has the npm packages.
 export async function launch(tools) {
@@ -11,7 +37,8 @@ export async function launch(tools) {
   const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
   const browser = await require('playwright-core').chromium.launch({
     executablePath: '/usr/bin/chromium',
-    args: ['--no-sandbox', '--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update'],
+    args: ['--no-sandbox', '--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update',
+      '--no-proxy-server', '--host-resolver-rules=MAP *.example.test 127.0.0.1'],
   });
 
   async function audit(tab, place) {

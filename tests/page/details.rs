@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use quorate::api::page::Access;
-use quorate::rules::{Action, Response};
+use quorate::rules::{Action, Endpoint, Outcome, Recent, Report, Run, Warnings};
 
-use super::fleet::{self, EU};
+use super::fleet::{self, EU, begin_due_switches};
 use super::placements::{drain, mixed};
 use super::{Page, browser, cluster, freeze};
 use crate::cli::fake::Fake;
@@ -19,11 +19,31 @@ fn scene(name: &'static str, arrange: impl Fn(&Fake)) -> Scene {
     (name, fake, "api-1")
 }
 
-fn begin_due_switches(fake: &Fake) {
-    for intent in fleet::state_of(fake).due() {
-        let authorised = Response::Authorised(intent.epoch);
-        assert_eq!(fake.apply(Action::Authorise(intent)), authorised);
-    }
+/// The probes of the first region fail, with markup in their error.
+fn fail_with_markup(fake: &Fake) {
+    let endpoints = fleet::state_of(fake).catalogue().endpoints;
+    let run = |endpoint: &Endpoint| Run {
+        endpoint: endpoint.id,
+        outcome: if endpoint.region.as_str() == EU {
+            Outcome::Fail
+        } else {
+            Outcome::Pass
+        },
+        number: 100,
+        count: 3,
+        before: None,
+        reason: "the body says <b>503</b>".into(),
+        dependencies: vec![],
+        recent: Recent::default(),
+        warnings: Warnings::default(),
+    };
+    let report = |node| Report {
+        node,
+        seq: 100,
+        runs: endpoints.iter().map(run).collect(),
+        ..Report::default()
+    };
+    fake.apply(Action::Reports((1..=3).map(report).collect()));
 }
 
 async fn look_at(scenes: Vec<Scene>) {
@@ -69,6 +89,7 @@ async fn rarer_details_look_right_in_a_browser() {
                 "a control says <b>run</b> `quoratectl service remove api-1`",
             )
         }),
+        scene("hostile", fail_with_markup),
         scene("frozen", |fake| freeze(fake, "api-1")),
         scene("unprotected", |fake| fake.report(|_, region| region == EU)),
         ("unwell-nodes", cluster(), "app"),

@@ -4,7 +4,7 @@
 // A scene is JSON: its `name`, its `url`, the `level` of its trouble, and the service that must be `first`.
 // A single scene is also clicked through. Each mistake is one line on standard output.
 
-import { launch, report } from './chromium.mjs';
+import { followFakeClock, launch, report } from './chromium.mjs';
 
 const [tools, screenshots, ...scenes] = process.argv.slice(2);
 const { browser, audit } = await launch(tools);
@@ -45,7 +45,7 @@ async function checkScreen(tab, { name, level, first }, device) {
   await tab.screenshot({ path: `${screenshots}/${place}.png` });
   const row = `${ROWS}.is-${level}:first-child:has(a:text-is("${first}"))`;
   const title = `${TITLE}:has(h2:text-is("${first}")):has(.pill.is-${level})`;
-  for (const selector of [`.banner.is-${level}`, `${row}, ${title}`]) {
+  for (const selector of [`.banner.is-${level}`, '#answer strong', '#next-step', '#nodes', `${row}, ${title}`]) {
     const found = tab.locator(selector);
     const box = await found.count() > 0 && await found.boundingBox();
     const isInside = box && box.x >= 0 && box.y >= 0 && box.x + box.width <= width && box.y + box.height <= height;
@@ -71,8 +71,7 @@ for (const scene of scenes.map((text) => JSON.parse(text))) {
   tab.on('console', (message) => message.type() === 'error' && report(scene.name, message.text()));
   tab.on('pageerror', (error) => report(scene.name, error.stack));
   await tab.addInitScript(measureEvents);
-  // On a busy machine an event may be late, and the page would say that it has lost its node.
-  await tab.addInitScript(() => { performance.now = () => 0; });
+  await tab.addInitScript(followFakeClock);
   await tab.goto(scene.url);
   await tab.waitForSelector(`${ROWS}, ${TITLE}`);
   await checkSize(tab, scene);

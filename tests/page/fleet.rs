@@ -128,6 +128,22 @@ pub fn lead(fake: &Fake) {
     }
 }
 
+/// The leader makes the decisions that are due, and no provider follows.
+pub fn begin_due_switches(fake: &Fake) {
+    for intent in state_of(fake).due() {
+        let authorised = Response::Authorised(intent.epoch);
+        assert_eq!(fake.apply(Action::Authorise(intent)), authorised);
+    }
+}
+
+/// The preferred region of thirteen services with the same regions is dead. They wait for their provider.
+pub fn thirteen_moving() -> Arc<Fake> {
+    let fake = of((0..13).map(|i| file(3 * i)));
+    fake.report(|_, region| region != EU);
+    begin_due_switches(&fake);
+    fake
+}
+
 /// These regions of these services have been dead for five minutes.
 pub fn kill(fake: &Fake, is_dead: impl Fn(&str, &str) -> bool) {
     let report = || fake.report_each(|_, it| !is_dead(it.service.as_str(), it.region.as_str()));

@@ -1,6 +1,6 @@
 //! The status page: what it says, what the browser may load, and how it looks in Chromium.
 
-mod browser;
+pub(crate) mod browser;
 mod details;
 mod findings;
 pub(crate) mod fleet;
@@ -31,6 +31,15 @@ use tower::ServiceExt;
 use crate::cli::fake::Fake;
 
 const APP: &str = include_str!("app.toml");
+const FILES: [&str; 7] = [
+    "/",
+    "/page.css",
+    "/page.js",
+    "/deeds.js",
+    "/errand.js",
+    "/sign-in",
+    "/sign-in.js",
+];
 /// A busy machine may need as long to send an event.
 const SOON: Duration = Duration::from_secs(30);
 
@@ -138,7 +147,7 @@ fn cluster() -> Arc<Fake> {
 async fn the_page_is_small_and_loads_nothing_from_elsewhere() {
     let page = Page::serve(cluster(), Access::Local).await;
     let mut bytes = 0;
-    for path in ["/", "/page.css", "/page.js"] {
+    for path in FILES {
         let answer = page.get(path, "Host: localhost\r\n");
         let (head, body) = answer.split_once("\r\n\r\n").unwrap();
         assert!(

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use super::fleet::{self, EU};
-use super::{APP, Page, browser};
+use super::{APP, FILES, Page, browser};
 use crate::cli::fake::Fake;
 
 /// The page's routes, without a socket.
@@ -97,6 +97,76 @@ async fn a_service_that_has_moved_stays_first_after_the_outage() {
         (60..80).contains(&availability["days"][1].as_u64().unwrap()),
         "{availability}"
     );
+}
+
+#[tokio::test]
+async fn services_in_the_same_state_are_one_row_and_active_is_what_dns_answers() {
+    let routes = Routes::of(&fleet::thirteen_moving());
+    let event = routes.first_event("grouped=yes").await;
+    assert_eq!(
+        event["summary"]["users"],
+        "Users of 13 services get errors."
+    );
+    assert_eq!(event["summary"]["next_step"], "Nothing to do now.");
+    assert_eq!(event["grid"]["matches"], 1);
+
+    let row = &event["grid"]["rows"][0];
+    assert_eq!(row["group"]["size"], 13);
+    assert_eq!(row["address"], "203.0.113.1");
+    assert!(row["moved_ms"].is_null(), "{row}");
+    let regions = json!([
+        {"name": EU, "role": "active", "health": "down"},
+        {"name": "us-east-1", "role": "next", "health": "up"},
+    ]);
+    assert_eq!(row["regions"], regions);
+    assert_eq!(routes.names("grouped=yes&like=api-1").await.len(), 13);
+}
+
+#[tokio::test]
+async fn a_past_incident_has_its_start_its_length_and_the_time_of_errors() {
+    let fake = fleet::calm(3);
+    let began = fleet::state_of(&fake).moment().wall;
+    fleet::kill(&fake, |service, region| service == "api-1" && region == EU);
+    fake.report(|_, _| true);
+    fake.pass(Duration::from_hours(8));
+    fake.report(|_, _| true);
+
+    let routes = Routes::of(&fake);
+    let incidents = routes.first_event("").await["incidents"].take();
+    assert_eq!(incidents["total"], 1, "{incidents}");
+    let incident = &incidents["shown"][0];
+    let ms = |key: &str| incident[key].as_u64().unwrap();
+    assert_eq!([&incident["region"], &incident["services"]], [EU, "api-1"]);
+    assert_eq!(incident["is_over"], true);
+    // The first failed checks are older than their report.
+    assert!(began.abs_diff(ms("began")) < 20_000, "{incident}");
+    assert!((300_000..320_000).contains(&ms("down_ms")), "{incident}");
+    assert!((60_000..80_000).contains(&ms("affected_ms")), "{incident}");
+
+    let other = routes.first_event("service=billing-1").await;
+    assert_eq!(other["incidents"]["total"], 0);
+}
+
+#[tokio::test]
+async fn after_a_failover_to_the_first_region_users_suffer_until_the_ttl_ends() {
+    let fake = fleet::calm(1);
+    fleet::kill(&fake, |_, region| region == EU);
+    fleet::kill(&fake, |_, _| false);
+    fake.pass(Duration::from_hours(1));
+    fake.report(|_, _| true);
+    fake.report(|_, region| region == EU);
+    fleet::lead(&fake);
+    let event = Routes::of(&fake).first_event("").await;
+    assert_eq!(event["grid"]["rows"][0]["address"], "203.0.113.1");
+    assert_eq!(
+        event["summary"]["users"],
+        "Some users of api-1 still get errors."
+    );
+
+    fake.pass(Duration::from_secs(61));
+    fake.report(|_, region| region == EU);
+    let event = Routes::of(&fake).first_event("").await;
+    assert_eq!(event["summary"]["users"], "Users of api-1 are served.");
 }
 
 #[tokio::test]
@@ -237,7 +307,7 @@ async fn the_longest_names_do_not_make_the_first_screen_large() {
     fleet::kill(&fake, |_, region| region.starts_with("eu"));
     let routes = Routes::of(&fake);
     let mut bytes = routes.first_event("").await.to_string().len();
-    for path in ["/", "/page.css", "/page.js"] {
+    for path in FILES {
         bytes += routes.text(path).await.len();
     }
     assert!(bytes < 100_000, "{bytes} bytes");
@@ -302,6 +372,8 @@ async fn trouble_is_on_the_first_screen_at_every_size() {
     look_at(vec![
         ("1-calm", fleet::calm(1), "calm", "api-1"),
         ("1-outage", fleet::outage(1), "urgent", "api-1"),
+        ("13-moving", fleet::thirteen_moving(), "urgent", "api-1"),
+        ("13-outage", fleet::outage(13), "urgent", "login-2"),
         ("40-calm", fleet::calm(40), "calm", "api-1"),
         ("40-outage", fleet::outage(40), "urgent", "shop-5"),
         ("40-no-quorum", fleet::without_quorum(), "urgent", "shop-5"),

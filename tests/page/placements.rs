@@ -141,3 +141,12 @@ async fn a_dropped_address_is_named() {
     );
     assert_eq!(regions_with(&fake, "quorate_region_degraded"), [EU]);
 }
+
+#[tokio::test]
+async fn a_dead_server_is_not_blamed_on_another_region() {
+    let fake = fleet::of([two_addresses()]);
+    fake.report(|_, region| region == EU);
+    fake.report_each(|_, it| it.probe.check.to_string().contains("203.0.113.10"));
+    let sentence = "us-east-1 is down; app sends users to a dead server in eu-west-3.";
+    expect(&fake, "urgent", sentence).await;
+}

@@ -50,6 +50,7 @@ slow_needs=(
     'command -v sqlite3            |sqlite3'
     'command -v promtool           |prometheus'
     'command -v haproxy            |haproxy'
+    'command -v caddy              |caddy'
     'command -v strace             |strace'
     'command -v sshd               |openssh-server'
     'test -x /usr/bin/sudo         |sudo'

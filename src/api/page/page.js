@@ -239,14 +239,24 @@ function showHeader() {
 
 // More findings of the cluster than this would push the services off a phone's screen.
 const UNFOLDED_NOTES = 2;
+const narrowScreen = matchMedia('(max-width: 40rem)');
+
+// In an emergency, a phone has no room for lesser notes, nor for what the answer says about the quorum.
+function unfoldedNotes() {
+  const notes = parts.cluster.findings.filter((finding) => !finding.explained_by).slice(0, UNFOLDED_NOTES);
+  if (!narrowScreen.matches || parts.summary.level !== 'urgent') return notes;
+  const lesser = notes.findIndex(({ severity, kind }) => severity !== 'urgent' || kind === 'no-leader');
+  return lesser < 0 ? notes : notes.slice(0, lesser);
+}
 
 // Screen readers read each change of the sentence aloud. The notes may have a running time, so they stand apart.
-function showStatus({ level, sentence }, notes) {
-  const others = notes.slice(UNFOLDED_NOTES);
+function showStatus({ level, sentence }, notes, unfolded = notes.length) {
+  const others = notes.slice(unfolded);
+  const gist = unfolded > 0 ? `${others.length} more` : `About the cluster (${others.length})`;
   Object.assign(document.getElementById('status'), { hidden: false, className: `banner is-${level}` });
   show('sentence', element('img', { src: icon(level), alt: level }), element('h2', null, sentence));
-  show('notes', notes.length > 0 && element('ul', null, notes.slice(0, UNFOLDED_NOTES)),
-    others.length > 0 && element('details', null, element('summary', null, `${others.length} more`), element('ul', null, others)));
+  show('notes', unfolded > 0 && element('ul', null, notes.slice(0, unfolded)),
+    others.length > 0 && element('details', null, element('summary', null, gist), element('ul', null, others)));
 }
 
 // What users get, until when, and what to do. A service that is open has its own buttons.
@@ -455,7 +465,7 @@ function showService(row, service) {
   const hasReadiness = readiness === 'protected' ? levelOf(condition) !== 'urgent' : !['at-risk', 'unprotected'].includes(condition);
   const remedy = ({ purpose, command: text }) => element('li', { class: 'finding' },
     element('img', { src: icon('note'), alt: 'option' }), element('div', null, purpose), command(text));
-  const above = parts.cluster.findings.slice(0, UNFOLDED_NOTES);
+  const above = unfoldedNotes();
   const offers = service.commands.filter(isOffered);
   const isAdvised = (offer) => service.findings.some((finding) => !finding.explained_by && finding.command === offer.command);
   const items = [...findingItems(service.findings, words(readiness), above), ...offers.filter((it) => !hasButton(it) && !isAdvised(it)).map(remedy)];
@@ -470,7 +480,10 @@ function showService(row, service) {
 }
 
 // Nobody needs to make a switch that Quorate is about to make.
-const isOffered = (offer) => offer.is_remedy && hasQuorum() && !parts.service.explanation.due;
+const isOffered = (offer) => (offer.is_remedy || refusesApproval(offer)) && hasQuorum() && !parts.service.explanation.due;
+
+// Who is asked to approve must be able to say no.
+const refusesApproval = (offer) => hasButton(offer) && offer.deed.abort && parts.service.commands.some(({ deed }) => deed?.approve);
 
 // How many checks a node remembers.
 const RECENT_CHECKS = 20;
@@ -576,7 +589,8 @@ function incidentRow({ id, region, servers, services, began, is_over: isOver, do
 function showIncidents() {
   const { total, shown } = parts.incidents;
   const all = addressOf({ service: view.get('service'), incidents: 'all' });
-  showFold('incidents', 'Incidents', total > 0 ? `${total}, the last began ${ago(shown[0].began)}` : 'none', list(shown.map(incidentRow)),
+  if (total === 0) return show('incidents');
+  return showFold('incidents', 'Incidents', `${total}, the last began ${ago(shown[0].began)}`, list(shown.map(incidentRow)),
     total > shown.length && element('p', null, element('a', { href: all }, `All ${total}`)));
 }
 
@@ -637,7 +651,7 @@ function render() {
 
   const { summary, cluster, service } = parts;
   if (!isLost) {
-    showStatus(summary, findingItems(cluster.findings, summary.sentence));
+    showStatus(summary, findingItems(cluster.findings, summary.sentence), unfoldedNotes().length);
     showAnswer(summary);
     showNodes();
     showTab(summary.level, shortSummary());
@@ -694,6 +708,7 @@ function followAddress() {
 
 addEventListener('hashchange', followAddress);
 addEventListener('focus', claimStream);
+narrowScreen.addEventListener('change', render);
 setInterval(() => {
   // Each event draws the page. Without events, the ages must go on.
   if (sinceLastEvent() > 1500) render();
