@@ -302,10 +302,17 @@ fn every_route_is_in_the_reference() {
         sources(&super::root().join("src/api")),
         read("deploy/guide/http.md"),
     );
+    let of_page = read("src/api/page/mod.rs");
     let routes: Vec<_> = code
         .split(".route(")
         .skip(1)
-        .map(|call| call.split('"').nth(1).unwrap())
+        .filter_map(|call| call.trim_start().strip_prefix('"')?.split('"').next())
+        // The page has a table of its files.
+        .chain(
+            of_page
+                .split('"')
+                .filter(|text| text.starts_with('/') && !text.contains(' ')),
+        )
         .collect();
     assert!(routes.len() > 10, "{routes:?}");
     for route in routes {

@@ -80,6 +80,11 @@ impl Facts {
                 Some(list(open.map(|notice| &notice.text)))
             }
             Fact::Pages => Some(pages(world.inbox.all.iter())),
+            Fact::Alerts => {
+                let alerts = world.inbox.all.iter().filter_map(|it| it.alert.as_ref());
+                let texts = alerts.map(|it| format!("{} {}", it.title, it.lines.join(" ")));
+                Some(list(texts))
+            }
             Fact::OwnersOpenPages => Some(pages(world.owner_inbox.open())),
             Fact::OpenPages => Some(pages(world.inbox.open())),
             Fact::Service(app, fact) => self.of_service(*app, fact, world, seen)?,

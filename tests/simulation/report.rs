@@ -28,6 +28,7 @@ pub fn subjects() -> impl Iterator<Item = String> {
         [
             "advice",
             "agreement",
+            "alerts",
             "incidents",
             "names",
             "notices",

@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_rules::{ENDLESS, RegionName, ServiceState, Spans, State};
 use serde::{Deserialize, Serialize};
 
+use crate::incident::follow::oldest_needed;
 use crate::incident::outages::RegionOutages;
 use crate::status::deploy::deploy_explains;
 
@@ -34,7 +35,7 @@ impl DeployTimes {
             if !is_explained(region) {
                 times.end_at(now.elapsed);
             }
-            times.forget_before(now.before(KEPT_FOR).elapsed);
+            times.forget_before(oldest_needed(rules, &service.config().name, KEPT_FOR));
             !times.is_empty()
         });
 

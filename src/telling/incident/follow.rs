@@ -168,7 +168,7 @@ impl Incidents {
         if let Some(track) = self.tracks.get_mut(name) {
             track
                 .affected
-                .forget_before(now.elapsed.saturating_sub(millis(WEEK)));
+                .forget_before(oldest_needed(rules, name, WEEK));
         }
         forgotten
     }
@@ -193,6 +193,16 @@ impl Incidents {
             }
         }
         self.tracks.remove(name);
+    }
+}
+
+/// The time that lies `kept` back. After a long standstill or a restore, older times may not be final yet, and must stay.
+pub(super) fn oldest_needed(rules: &State, service: &ServiceName, kept: Duration) -> u64 {
+    let oldest = rules.moment().elapsed.saturating_sub(millis(kept));
+    let counted = rules.outages().services.get(service);
+    match counted.and_then(|outages| outages.settled) {
+        Some(settled) if !rules.version().number.hashes_telling() => oldest.min(settled),
+        _ => oldest,
     }
 }
 

@@ -9,6 +9,7 @@ use quorate_rules::{
 };
 
 use crate::findings::finding::Finding;
+use crate::findings::kind::FindingKind;
 use crate::findings::topic::TopicMeaning;
 use crate::notices::group::{Group, Member};
 use crate::state::ClusterState;
@@ -101,7 +102,9 @@ impl ClusterState {
 
         let finding = self.finding_behind(first, own)?;
         let subject = Subject::of(prospects.iter().map(|prospect| &prospect.service));
-        let (title, detail) = title_of_finding(&finding, &subject);
+        let (title, detail) = self
+            .title_of_degradation(first, &subject)
+            .unwrap_or_else(|| title_of_finding(&finding, &subject));
         let is_restore = *first == Topic::Frozen(None) && self.is_restore_unconfirmed();
         let (priority, next_step) = if is_restore {
             (
@@ -120,7 +123,13 @@ impl ClusterState {
             let priority = priority.min(Priority::Later);
             (priority, word_priority(priority).to_owned())
         };
-        let users = match (first.service(), finding.kind.0.stake) {
+        // The stake of that finding is that of a region whose users are hit.
+        let stake = finding
+            .kind
+            .0
+            .stake
+            .filter(|_| finding.kind != FindingKind::DEGRADED);
+        let users = match (first.service(), stake) {
             (Some(_), Some(stake))
                 if priority == Priority::Later
                     || situation.outlook.is_none() && !first.is_planned() =>
@@ -137,6 +146,33 @@ impl ClusterState {
             Course::Settled.word().clone_into(&mut brief.cause);
         }
         Some(brief)
+    }
+
+    /// The finding counts sites, which a reader takes for websites.
+    fn title_of_degradation(
+        &self,
+        topic: &Topic,
+        subject: &Subject,
+    ) -> Option<(String, Option<String>)> {
+        let Topic::Degraded { service, region } = topic.plain() else {
+            return None;
+        };
+        let service = self.services().get(service)?;
+        let found = self
+            .health(service)
+            .degradation(service.config().region(region)?)?;
+        let degraded = format!("Region {region} is degraded for {subject}");
+        let (title, what) = match (found.address, found.bad) {
+            (Some(server), _) => (
+                format!("Server {server} in region {region} is down for {subject}"),
+                "Its check fails".to_owned(),
+            ),
+            (None, Some((bad, among))) => {
+                (degraded, format!("Up to {bad} of {among} checks go wrong"))
+            }
+            (None, None) => (degraded, format!("Probe {} fails", found.probe)),
+        };
+        Some((title, Some(format!("{what}: {}", found.reason))))
     }
 
     /// `text` is the end of the first notice.

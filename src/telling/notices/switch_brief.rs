@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use quorate_rules::{
-    Brief, Priority, ServiceState, Switch, SwitchStatus, Topic, name_all, name_some,
-};
+use quorate_rules::{Brief, Priority, ServiceState, Switch, SwitchStatus, Topic, name_all};
 
 use crate::notices::apply::switch_of;
-use crate::notices::brief::brief_of_situation;
+use crate::notices::brief::{brief_of_situation, title_of_alarm};
 use crate::state::ClusterState;
+use crate::status::prospect::Prospect;
 use crate::status::situation::{Situation, word_priority};
 use crate::status::switch::reason_of_switch;
 use crate::wording::spoken::{Subject, sentence};
@@ -36,13 +35,12 @@ impl ClusterState {
 
         let dead = dead_servers(service, newest);
         let is_open = alike.iter().any(|(_, switch)| is_open(switch));
-        let title = match dead.first() {
-            Some(_) => format!(
-                "Server {} is down: {} it",
-                name_some(&dead, 1),
-                subject.with("drops", "drop")
-            ),
-            None => title_of_move(&subject, newest, is_open),
+        let drops = subject.with("drops", "drop");
+        let title = match Vec::from_iter(&dead)[..] {
+            _ if prospects.iter().any(Prospect::needs_person) => title_of_alarm(&prospects),
+            [] => title_of_move(&subject, newest, is_open),
+            [server] => format!("Server {server} is down: {drops} it"),
+            _ => format!("{} servers are down: {drops} them", dead.len()),
         };
         let situation = Situation::new(&prospects, &[], self.moment().wall);
         if situation.outlook.is_some() {

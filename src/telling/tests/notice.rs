@@ -39,7 +39,7 @@ fn an_outage_is_one_notice_and_its_end_in_spite_of_elections() {
     assert_eq!(
         tell(&mut cluster),
         [
-            "app: users are sent to a dead region; region west is down (3 of 3 sites report it down): timeout; see `quoratectl explain app`"
+            "app: users are sent to a dead region; region west is down (seen from a, b and c): timeout; see `quoratectl explain app`"
         ]
     );
     cluster.elect();

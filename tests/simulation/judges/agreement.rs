@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate::cli::{Exit, exit_code_of};
 use quorate::proto::v1 as pb;
+use serde_json::Value;
 
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
@@ -61,8 +62,9 @@ type Statements = BTreeSet<String>;
 /// What an output should say according to `quoratectl status`, and what it says.
 type Comparison = fn(&Outputs) -> [Statements; 2];
 
-const COMPARISONS: [(&str, Comparison); 4] = [
+const COMPARISONS: [(&str, Comparison); 5] = [
     ("agreement/page", compare_page),
+    ("agreement/users", compare_users),
     ("agreement/metrics", compare_metrics),
     ("agreement/flags", compare_flags),
     ("agreement/exit-code", compare_exit_codes),
@@ -83,6 +85,29 @@ fn compare_page(Outputs { status, page, .. }: &Outputs) -> [Statements; 2] {
     let rows = page["grid"]["rows"].as_array().into_iter().flatten();
     said.extend(rows.map(|row| format!("{} is {}", row["name"], row["condition"])));
     [wanted, said]
+}
+
+/// What users get, where DNS sends them, and the next step.
+fn compare_users(Outputs { status, page, .. }: &Outputs) -> [Statements; 2] {
+    let summary = &page["summary"];
+    let mut wanted = Statements::from([format!("{:?} {:?}", status.users, status.next_step)]);
+    let mut said = Statements::from([format!("{} {}", summary["users"], summary["next_step"])]);
+    for service in &status.services {
+        let regions = service.answered_regions.iter();
+        wanted.extend(regions.map(|region| format!("{} is in {region}", service.service)));
+    }
+    said.extend(active_on(page).map(|(service, region)| format!("{service} is in {region}")));
+    [wanted, said]
+}
+
+/// Each service with each region that the page calls active.
+pub(super) fn active_on(page: &Value) -> impl Iterator<Item = (&str, &str)> {
+    let rows = page["grid"]["rows"].as_array().into_iter().flatten();
+    rows.flat_map(|row| {
+        let cells = row["regions"].as_array().into_iter().flatten();
+        let active = cells.filter(|cell| cell["role"] == "active");
+        active.filter_map(|cell| row["name"].as_str().zip(cell["name"].as_str()))
+    })
 }
 
 /// Without a quorum, a node has the gauge only for the cluster.

@@ -42,21 +42,7 @@ pub const KNOWN_FAULTS: &[KnownFault] = &[
         checks: &["notices/ends"],
         signature: |scene, _| has_unread_edit(scene),
     },
-    KnownFault {
-        name: "a-restore-keeps-an-alarm",
-        checks: &["notices/ends"],
-        signature: |scene, _| has_restored_with_edit(scene),
-    },
 ];
-
-/// Whether a record still has what somebody wrote into it before the restore.
-fn has_restored_with_edit(scene: &Scene<'_>) -> bool {
-    scene.world.records.0.values().any(|record| {
-        let last = record.versions.last().map(|version| version.at);
-        let mut edits = record.edits();
-        edits.any(|edit| Some(edit.at) == last && last < scene.world.restored_at)
-    })
-}
 
 /// Whether somebody has edited a record at a provider whose API has been away since.
 fn has_unread_edit(scene: &Scene<'_>) -> bool {

@@ -7,6 +7,7 @@
 
 mod advice;
 pub mod agreement;
+mod alerts;
 mod availability;
 mod case;
 mod consensus;
@@ -59,6 +60,7 @@ pub const LOOK_INTERVAL: u64 = 250;
 struct Panel {
     proof: Proof,
     advice: advice::Effects,
+    alerts: alerts::Alerts,
     availability: availability::Availability,
     delivery: delivery::Success,
     leases: leases::Leases,
@@ -92,6 +94,7 @@ impl Panel {
             }
         }
         self.advice.look(case, court);
+        self.alerts.look(case, court);
         self.delivery.look(case, court);
         self.availability.look(case, court);
         self.leases.look(case, court);
@@ -232,6 +235,7 @@ impl Bench {
         self.elections.look(scene, court);
         self.grammar.look(scene, court);
         notices::look(scene, court);
+        alerts::look(scene, court);
         self.owners.look(scene, court);
         agreement::look(scene, court);
         known::recognise(&mut court.violations[judged..], scene, None);

@@ -59,10 +59,9 @@ pub fn look(scene: &Scene<'_>, court: &mut Court) {
         .open()
         .filter(|notice| is_over(scene, notice))
     {
-        let is_summary = notice.is_page && notice.app.is_none();
         let limit = scene
             .time_to_log()
-            .map(|time| time + if is_summary { SUMMARY_DELAY } else { END_DELAY });
+            .map(|time| time + end_delay(scene, notice));
         let limit = limit.and_then(|time| Ok(time + time_for_lost(scene, notice)?));
         court.owe(
             "notices/ends",
@@ -75,6 +74,18 @@ pub fn look(scene: &Scene<'_>, court: &mut Court) {
                 )
             },
         );
+    }
+}
+
+fn end_delay(scene: &Scene<'_>, notice: &Notice) -> u64 {
+    let is_outage = |it: &&Notice| {
+        !it.is_page && !it.is_over && it.topic == "region-down" && it.app == notice.app
+    };
+    let may_flap = || scene.world.inbox.all.iter().filter(is_outage).count() > 1;
+    if notice.is_page && notice.app.is_none() || notice.is_summary() && may_flap() {
+        SUMMARY_DELAY
+    } else {
+        END_DELAY
     }
 }
 
@@ -143,7 +154,7 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
             // `names` judges their ends.
             _ if notice.is_about_names() => false,
             // A server can stop in a region that is up.
-            "region-down" if notice.text.contains("stopped too soon") => {
+            "region-down" if notice.text.contains("stopped too soon") || notice.is_summary() => {
                 poll.up.contains(named)
                     && !scene.world.deployments[app].health().troubled.meets(named)
             }

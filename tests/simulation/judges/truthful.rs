@@ -4,14 +4,14 @@ use std::hash::Hash;
 
 use quorate::proto::v1 as pb;
 
-use super::agreement::time_to_tell;
+use super::agreement::{active_on, time_to_tell};
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use super::deploys::time_in_silence;
 use super::ignorance::owe_truth;
 use super::users::tolerance_window;
 use super::writes::holds_late_write;
-use crate::simulation::clients::seen::Readiness;
+use crate::simulation::clients::seen::{News, Readiness};
 use crate::simulation::script::{Region, Servers};
 use crate::simulation::world::records::{StoredRecord, Version};
 
@@ -27,6 +27,7 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
     for judge in [
         judge_harm,
         judge_move,
+        judge_page,
         judge_overload,
         judge_protection,
         judge_lost_standby,
@@ -165,6 +166,29 @@ fn judge_move(case: &Case<'_>, court: &mut Court) {
                 "the status says that traffic has moved, and all users get {}",
                 case.answered()
             )
+        });
+    }
+}
+
+/// The page calls no region active that a switch has only decided on.
+fn judge_page(case: &Case<'_>, court: &mut Court) {
+    let looks = case.seen.news.iter().filter_map(|news| match news {
+        News::Outputs(looks) => looks.last(),
+        _ => None,
+    });
+    let active = looks.flat_map(|look| active_on(&look.page));
+    for (_, name) in active.filter(|(service, _)| *service == case.app.name()) {
+        let servers = Region::named(name).servers();
+        let mut versions = case.records().flat_map(|(_, record)| &record.versions);
+        let was_answered = versions.any(|version| {
+            version.traffic.servers.meets(servers) && version.published.iter().any(Option::is_some)
+        });
+        let can_know = unless(
+            !case.file.asks_nameservers() || case.file.providers.is_empty(),
+            "Quorate cannot know what DNS answers",
+        );
+        court.judge("17/page", can_know.map(|()| was_answered), || {
+            format!("the page calls {name} active, and no nameserver has answered it")
         });
     }
 }

@@ -31,6 +31,7 @@ pub enum Fact {
     Notices(String),
     Open(String),
     Pages,
+    Alerts,
     OpenPages,
     OwnersOpenPages,
     Service(App, ServiceFact),
@@ -102,6 +103,7 @@ impl Fact {
             ["voters"] => return Ok(Self::Voters),
             ["notices"] => return Ok(Self::NoticeTexts),
             ["notices", word] => return topic(word).map(Self::Notices),
+            ["alerts"] => return Ok(Self::Alerts),
             ["pages"] => return Ok(Self::Pages),
             ["open", "pages"] => return Ok(Self::OpenPages),
             ["owner", "pages"] => return Ok(Self::OwnersOpenPages),
@@ -139,6 +141,7 @@ impl Fact {
             | Self::NoticeTexts
             | Self::Open(_)
             | Self::Pages
+            | Self::Alerts
             | Self::OpenPages
             | Self::OwnersOpenPages => Form::Text,
             Self::Voters => Form::Numbers,

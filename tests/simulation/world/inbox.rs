@@ -22,6 +22,17 @@ pub struct Notice {
     pub finding: String,
     pub app: Option<App>,
     pub text: String,
+    /// Only a page has it.
+    pub alert: Option<Alert>,
+}
+
+/// What a person reads on the phone.
+#[derive(Debug, Clone)]
+pub struct Alert {
+    pub title: String,
+    pub lines: Vec<String>,
+    /// The key of its finding. A summary has none.
+    finding: String,
 }
 
 #[derive(Default)]
@@ -33,15 +44,19 @@ pub struct Inbox {
 }
 
 impl Notice {
-    /// Whether it is about the names of a service without records. A pager has the finding's key in the subject, and a summary
-    /// has the kind in words. A notice about a region or about protection may begin with the same words, as what users suffer.
+    /// Whether it is a page that stands for several notices, or for all of an outage.
+    pub fn is_summary(&self) -> bool {
+        self.alert.as_ref().is_some_and(|it| it.finding.is_empty())
+    }
+
+    /// Whether it is about the names of a service without records. A summary has the kind in words. A notice about a region or about
+    /// protection may begin with the same words, as what users suffer.
     pub fn is_about_names(&self) -> bool {
+        let finding = self.alert.as_ref().map_or(&self.finding, |it| &it.finding);
         !["region-down", "not-protected"].contains(&self.topic.as_str())
-            && ["wrong-answer", "silent-nameserver"].iter().any(|kind| {
-                self.finding.starts_with(kind)
-                    || self.subject.contains(kind)
-                    || self.text.contains(&kind.replace('-', " "))
-            })
+            && ["wrong-answer", "silent-nameserver"]
+                .iter()
+                .any(|kind| finding.contains(kind) || self.text.contains(&kind.replace('-', " ")))
     }
 }
 
@@ -70,13 +85,23 @@ impl Inbox {
             topic: either("/payload/class", "/notice/topic"),
             finding: text("/notice/finding"),
             app: either("/payload/component", "/notice/service").parse().ok(),
-            text: either("/payload/summary", "/notice/text"),
+            text: either("/payload/custom_details/text", "/notice/text"),
+            alert: is_page.then(|| Alert {
+                title: text("/payload/summary"),
+                lines: text("/payload/custom_details/alert")
+                    .lines()
+                    .map(str::to_owned)
+                    .collect(),
+                finding: text("/payload/custom_details/finding"),
+            }),
         };
         let key = (is_page, notice.subject.clone());
         if notice.is_over {
             self.open.remove(&key);
         } else {
-            self.open.entry(key).or_insert_with(|| notice.clone());
+            let first = self.open.entry(key).or_insert_with(|| notice.clone());
+            // An outage can spread to other services.
+            first.app = first.app.filter(|app| notice.app == Some(*app));
         }
         self.all.push(notice);
     }
@@ -85,10 +110,18 @@ impl Inbox {
         self.open.values()
     }
 
+    /// A pager's key serves a later alert again.
     pub fn beginning_of(&self, end: &Notice) -> Option<&Notice> {
-        self.all.iter().find(|notice| {
-            !notice.is_over && notice.is_page == end.is_page && notice.subject == end.subject
-        })
+        let earlier = self.all.iter().take_while(|it| !std::ptr::eq(*it, end));
+        let same = earlier.filter(|it| it.is_page == end.is_page && it.subject == end.subject);
+        let (mut beginning, mut is_open) = (None, false);
+        for notice in same {
+            if !notice.is_over && !is_open {
+                beginning = Some(notice);
+            }
+            is_open = !notice.is_over;
+        }
+        beginning
     }
 
     pub fn has_alarm(&self, app: App) -> bool {

@@ -1,5 +1,6 @@
 //! What a person does with a button: each deed has a preview, and is done only as that has shown it.
 
+mod deed;
 mod plan;
 
 use std::collections::BTreeSet;
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::deed::Deed;
 use self::plan::Plan;
 use super::caller::{Caller, Permission};
 use super::consequences::Consequences;
@@ -18,27 +20,12 @@ use super::holds::{Hold, HoldKind};
 use super::home::{HomeStatus, SwitchHome};
 use super::switch::{AbortSwitch, StartSwitch};
 use quorate_base::runtime::WallClock;
-use quorate_rules::{DrainTarget, Hash, Intervention, RegionName, ServiceName, digest, millis};
+use quorate_rules::{DrainTarget, Hash, Intervention, ServiceName, digest, millis};
 
 /// A preview that has lain open for longer is shown again.
 const PREVIEW_LIFETIME: Duration = Duration::from_mins(2);
 /// A loss of writes moves with each measurement. It is news once it has doubled, and grown by this.
 const LOSS_MARGIN: Duration = Duration::from_secs(5);
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase", deny_unknown_fields)]
-pub enum Deed {
-    Approve(ServiceName),
-    Retry(ServiceName),
-    Abort(ServiceName),
-    Switch(ServiceName, RegionName),
-    Home(BTreeSet<ServiceName>),
-    /// `None` stands for the whole cluster.
-    Freeze(Option<ServiceName>),
-    Unfreeze(Option<ServiceName>),
-    Drain(RegionName),
-    Undrain(DrainTarget),
-}
 
 #[derive(Debug, Clone)]
 pub struct Preview {
@@ -78,13 +65,6 @@ pub enum DeedOutcome {
     Done,
     /// Nothing was changed, and this is the preview now.
     Outdated(Box<Preview>),
-}
-
-impl Deed {
-    /// Whether the person must say why.
-    pub fn needs_reason(&self) -> bool {
-        matches!(self, Self::Freeze(_) | Self::Drain(_))
-    }
 }
 
 impl Operations {

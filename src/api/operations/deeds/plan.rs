@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Deed;
+use super::deed::Deed;
 use crate::cluster::Consistency;
 use crate::operations::caller::Caller;
 use crate::operations::consequences::{self, Consequences};

@@ -217,7 +217,8 @@ fn servers_that_die_in_turn_have_their_own_times() {
     }
     world.run(600);
 
-    let waves = world.impact(1).first_waves();
+    // The records did without the first server, so its incident was over.
+    let waves = [1, 2].map(|id| world.impact(id).first_waves()).concat();
     let facts = |it: &DeadTarget| {
         (
             it.server,

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::alerts::{ALL, on_shared_servers, server};
+use super::downtime::uptime;
 use super::world::{World, name};
 use quorate_rules::*;
-
-const ALL: Range<usize> = 0..13;
 
 fn thirteen_services() -> World {
     let mut world = World::pair(ALL.end);
@@ -146,4 +146,41 @@ fn a_restart_is_no_relapse_of_the_outage_before_it() {
         (after.ended, after.relapses, after.later_waves()),
         (before.ended, 0, 0)
     );
+}
+
+#[test]
+fn the_downtime_of_a_deploy_stands_apart() {
+    let mut world = thirteen_services();
+    begin(&mut world, 1, ALL);
+    restart(&mut world, ALL, 24);
+    finish(&mut world, 1, ALL);
+    for pause in [10, 40 * 24 * 3_600] {
+        world.skip(pause);
+        world.run(20);
+        let found = uptime(&world, 50 * 24 * 3_600);
+        assert_eq!([found.planned.as_secs(), found.down.as_secs()], [24, 0]);
+        assert_eq!(found.millionths(), Some(1_000_000));
+    }
+}
+
+#[test]
+fn an_outage_soon_after_a_deploy_and_a_dead_server_has_its_own_length() {
+    let mut world = on_shared_servers();
+    begin(&mut world, 1, ALL);
+    restart(&mut world, ALL, 24);
+    finish(&mut world, 1, ALL);
+    world.run(120);
+    world.dead_servers.insert(server(0, 1));
+    world.run(90);
+    world.dead_servers.clear();
+    world.run(120);
+    restart(&mut world, ALL, 210);
+    world.run(600);
+
+    let now = world.state.moment();
+    let incidents = world.state.incidents().values();
+    let lengths: Vec<_> = incidents.map(|it| it.down_time(now).as_secs()).collect();
+    // Users had the dead server until the TTL had passed.
+    assert_eq!(lengths, [67, 211]);
+    assert_eq!(world.impact(2).set_ttl, None);
 }

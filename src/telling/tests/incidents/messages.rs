@@ -97,7 +97,7 @@ fn one_service_among_many_is_reported_at_once_in_its_own_words() {
     expect_posts(
         &mut world,
         &[
-            "⚠ app-0: users are sent to a dead region; region west is down (3 of 3 sites report it down): timeout; see `quoratectl explain app-0`\n⚠ failover app-0: west -> east",
+            "⚠ app-0: users are sent to a dead region; region west is down (seen from a, b and c): timeout; see `quoratectl explain app-0`\n⚠ failover app-0: west -> east",
         ],
     );
     world.run(40);
