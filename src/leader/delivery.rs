@@ -23,7 +23,7 @@ use super::{Leader, Log, UNCONFIRMED_PAUSE, telemetry};
 use quorate_base::process::{Purpose, with_purpose};
 use quorate_providers::budget::Lane;
 use quorate_rules::{
-    Action, DomainName, Epoch, FencingToken, NameserverLine, Progress, ProviderName, Record,
+    Action, DomainName, Epoch, FencingToken, LogTime, NameserverLine, Progress, ProviderName, Record,
     RecordReport, Response, RrSet, Sabotage, ServiceName, ServiceState, Switch, human_duration,
 };
 use quorate_telling::describe_switch;
@@ -34,6 +34,11 @@ const WRITE_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration
 const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(2);
 /// The first pause between two rounds of questions to the nameservers, and the longest.
 const QUESTION_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+
+/// How often the nameservers are asked about a record whose writes fail.
+const UNREAD_PAUSE: Duration = Duration::from_secs(10);
+/// For how long they are asked for a write that was replaced before they answered it.
+const LATE_PUBLICATION: Duration = Duration::from_mins(6);
 
 /// A name at a provider. Its records share a fence, so one loop writes them all.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,8 +61,8 @@ pub(super) struct Assignment<'a> {
     pub service: &'a ServiceName,
     pub fence: FencingToken,
     pub records: Vec<AssignedRecord>,
-    /// Whether its switch is not observed yet.
-    pub is_open: bool,
+    /// Whether its switch is not observed yet, or the nameservers may still publish the one before.
+    pub may_change_answers: bool,
     /// Whether users may be waiting for it.
     pub is_urgent: bool,
     /// What this leader has sent for the decision, at any place.
@@ -106,7 +111,7 @@ impl Assignment<'_> {
     /// A record that others have changed before its publication stays in question: a nameserver may still answer what is dead.
     fn in_question(&self) -> impl Iterator<Item = &AssignedRecord> {
         self.written().filter(|record| {
-            record.progress == Progress::Held || self.is_open && !record.is_changed
+            record.progress == Progress::Held || self.may_change_answers && !record.is_changed
         })
     }
 }
@@ -117,6 +122,8 @@ struct Attempts {
     writes: Backoff,
     write_turn: WriteTurn,
     questions: Backoff,
+    /// When the nameservers were last asked in place of the provider.
+    asked_instead: Instant,
     was_answered: bool,
     /// Whether the next write belongs to a burst.
     is_in_burst: bool,
@@ -129,6 +136,7 @@ impl Attempts {
             writes: Backoff::new(WRITE_PAUSES.0, WRITE_PAUSES.1),
             write_turn: WriteTurn::new(is_urgent),
             questions: Backoff::new(QUESTION_PAUSES.0, QUESTION_PAUSES.1),
+            asked_instead: Instant::now(),
             was_answered: false,
             is_in_burst: false,
         }
@@ -247,7 +255,7 @@ impl<L: Log> Leader<L> {
                 service: name,
                 fence: self.fence(service),
                 records,
-                is_open: service.open().is_some(),
+                may_change_answers: service.open().is_some() || may_publish_earlier(service, self.now()),
                 is_urgent: is_urgent(service),
                 outcomes: self.term_state.writes(name, service.epoch()),
             })
@@ -320,6 +328,7 @@ impl<L: Log> Leader<L> {
         let mut reports = vec![];
         let mut obstacle: Option<Obstacle> = None;
         let results = self.write_unwritten(assignment).await?;
+        let asks_instead = attempts.asked_instead.elapsed() >= UNREAD_PAUSE;
         for (assigned, result) in assignment.unwritten().zip(results) {
             let record = &assigned.record;
             let found = match result {
@@ -332,6 +341,10 @@ impl<L: Log> Leader<L> {
                     if excuse.is_some() {
                         // The log refuses a skip if the other records have changed meanwhile.
                         attempts.writes.put_off(None);
+                    } else if asks_instead {
+                        attempts.asked_instead = Instant::now();
+                        let change = Box::pin(self.change_of_unread(assignment.order(assigned)));
+                        reports.extend(change.await?.map(|report| (record.clone(), report)));
                     }
                     excuse.unwrap_or_else(|| {
                         let why = obstacle.insert(failed).text.clone();
@@ -506,6 +519,14 @@ impl<L: Log> Leader<L> {
         });
         Ok(())
     }
+}
+
+/// After a quick way back, the nameservers answer the decision at once. The write in between may reach them later.
+fn may_publish_earlier(service: &ServiceState, now: LogTime) -> bool {
+    let mut switches = service.switches().filter(|it| it.took_effect().is_some());
+    let earlier = switches.nth(1).filter(|it| it.answered().is_none());
+    let written = earlier.and_then(|switch| switch.written);
+    written.is_some_and(|written| now.since(written.at) < LATE_PUBLICATION)
 }
 
 /// An adoption or a new TTL can wait for a provider's budget. Traffic that changes its region cannot.

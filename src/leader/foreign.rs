@@ -40,10 +40,13 @@ impl<L: Log> Leader<L> {
         Ok(match checked {
             Ok(RecordReport::Changed(change)) => self.reports_of_change(order, change),
             Ok(report) => vec![report],
-            Err(obstacle) => {
-                let excuse = self.reports_instead_of(order, &obstacle).await?;
-                excuse.unwrap_or_else(|| vec![failed(obstacle)])
-            }
+            Err(obstacle) => match self.reports_instead_of(order, &obstacle).await? {
+                Some(excuse) => excuse,
+                None => {
+                    let change = Box::pin(self.change_of_unread(order)).await?;
+                    change.into_iter().chain([failed(obstacle)]).collect()
+                }
+            },
         })
     }
 

@@ -44,6 +44,7 @@ mod term_state;
 #[cfg(test)]
 mod tests;
 mod turns;
+mod unread;
 mod verdict_log;
 mod write;
 

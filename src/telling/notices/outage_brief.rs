@@ -129,11 +129,11 @@ impl Outage<'_> {
         places.pop_first().filter(|_| places.is_empty())
     }
 
-    /// `Seen from dublin, paris and rome.`
+    /// `Checks of eu fail from dublin, paris and rome.`
     fn witnesses(&self) -> Option<String> {
         let service = self.services.iter().find(|it| self.is_down_for(it))?;
         let sites = name_all(self.state.witnesses(service, self.region));
-        (!sites.is_empty()).then(|| format!("Seen from {sites}."))
+        (!sites.is_empty()).then(|| format!("Checks of {} fail from {sites}.", self.region))
     }
 
     fn situation(&self) -> Situation {
@@ -268,7 +268,7 @@ impl Outage<'_> {
         };
         let (away, staying) = (self.subject(is_away), self.subject(stays));
         if staying.count > 0 {
-            format!("Not urgent: bring {staying} home when it suits you.")
+            format!("Not urgent: move {staying} back to {} when it suits you.", self.region)
         } else if away.count > 0 {
             format!(
                 "Nothing to do: {} back automatically.",

@@ -146,8 +146,8 @@ fn word_course(course: &Course) -> (Option<String>, Option<&'static str>) {
         ),
         Course::Stuck(provider) => (
             match provider {
-                Some(provider) => format!("the DNS provider {provider} does not follow Quorate"),
-                None => "DNS does not follow Quorate".to_owned(),
+                Some(provider) => format!("the change of DNS is stuck at the provider `{provider}`"),
+                None => "DNS does not give the right answer".to_owned(),
             },
             Some("check the provider, or change the records there"),
         ),
@@ -163,7 +163,7 @@ fn word_course(course: &Course) -> (Option<String>, Option<&'static str>) {
         Course::Waiting(to) => (format!("they wait until {to} may take over"), None),
         Course::Deciding => ("Quorate is about to move them".to_owned(), None),
         Course::Publishing(provider) => {
-            (format!("they wait for the DNS provider {provider}"), None)
+            (format!("they wait for the DNS provider `{provider}`"), None)
         }
         Course::Deploy => ("a deploy is running".to_owned(), None),
         Course::Caches => (

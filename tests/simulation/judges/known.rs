@@ -32,27 +32,7 @@ pub const KNOWN_FAULTS: &[KnownFault] = &[
         checks: &["previews/ttl"],
         signature: |_, case| case.is_some_and(has_lost_ttl),
     },
-    KnownFault {
-        name: "a-way-back-hides-a-late-publication",
-        checks: &["incidents/affected"],
-        signature: |_, case| case.is_some_and(has_hidden_publication),
-    },
-    KnownFault {
-        name: "a-repair-is-not-seen",
-        checks: &["notices/ends"],
-        signature: |scene, _| has_unread_edit(scene),
-    },
 ];
-
-/// Whether somebody has edited a record at a provider whose API has been away since.
-fn has_unread_edit(scene: &Scene<'_>) -> bool {
-    let mut records = scene.world.records.0.iter();
-    records.any(|((_, provider), record)| {
-        let is_away = |fault: &Fault| fault.broken_api() == Some(*provider);
-        let mut edits = record.edits();
-        edits.any(|edit| scene.world.faults.lasted(edit.at..scene.now, is_away))
-    })
-}
 
 /// Whether a record had a higher TTL that is not in the backup, and was gone before the restore.
 fn has_lost_ttl(case: &Case<'_>) -> bool {
@@ -67,25 +47,6 @@ fn has_lost_ttl(case: &Case<'_>) -> bool {
         pair[0].rrset.ttl > pair[1].rrset.ttl
             && backup.sent_at <= pair[0].at
             && Some(pair[1].at) <= case.world.restored_at
-    })
-}
-
-/// Whether the nameservers answered a write only after a later one had returned to what they still had.
-fn has_hidden_publication(case: &Case<'_>) -> bool {
-    case.records().any(|(_, record)| {
-        let versions = &record.versions;
-        versions.iter().enumerate().any(|(place, back)| {
-            let earlier = &versions[..place];
-            let mut answered = earlier
-                .iter()
-                .filter(|it| it.published[1].is_some_and(|at| at <= back.at));
-            answered
-                .next_back()
-                .is_some_and(|it| it.rrset == back.rrset)
-                && earlier
-                    .iter()
-                    .any(|it| it.rrset != back.rrset && it.published[1] > Some(back.at))
-        })
     })
 }
 
