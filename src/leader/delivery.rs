@@ -23,8 +23,9 @@ use super::{Leader, Log, UNCONFIRMED_PAUSE, telemetry};
 use quorate_base::process::{Purpose, with_purpose};
 use quorate_providers::budget::Lane;
 use quorate_rules::{
-    Action, DomainName, Epoch, FencingToken, LogTime, NameserverLine, Progress, ProviderName, Record,
-    RecordReport, Response, RrSet, Sabotage, ServiceName, ServiceState, Switch, human_duration,
+    Action, DomainName, Epoch, FencingToken, LogTime, NameserverLine, Progress, ProviderName,
+    Record, RecordReport, Response, RrSet, Sabotage, ServiceName, ServiceState, Switch,
+    human_duration,
 };
 use quorate_telling::describe_switch;
 
@@ -255,7 +256,8 @@ impl<L: Log> Leader<L> {
                 service: name,
                 fence: self.fence(service),
                 records,
-                may_change_answers: service.open().is_some() || may_publish_earlier(service, self.now()),
+                may_change_answers: service.open().is_some()
+                    || may_publish_earlier(service, self.now()),
                 is_urgent: is_urgent(service),
                 outcomes: self.term_state.writes(name, service.epoch()),
             })

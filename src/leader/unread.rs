@@ -24,8 +24,13 @@ impl<L: Log> Leader<L> {
         if !self.version().skips_foreign_records() || !self.service_is(name, is_settled) {
             return Ok(None);
         }
-        let asking = Box::pin(timeout(ANSWER_TIMEOUT, self.answers(name, record, order.rrset)));
-        let replies = self.unless_superseded(name, order.fence.epoch, asking).await?;
+        let asking = Box::pin(timeout(
+            ANSWER_TIMEOUT,
+            self.answers(name, record, order.rrset),
+        ));
+        let replies = self
+            .unless_superseded(name, order.fence.epoch, asking)
+            .await?;
         let replies = replies.unwrap_or_default();
         let Some(first) = replies.first() else {
             return Ok(None);
@@ -44,8 +49,12 @@ fn is_settled(service: &ServiceState, order: Order<'_>) -> bool {
     let Some(known) = service.delivery().record(order.record) else {
         return false;
     };
-    let is_whole = known.held_placement().is_none_or(|held| held.share.is_none());
-    let held = known.held_placement().map_or(0, |held| held.regions().count());
+    let is_whole = known
+        .held_placement()
+        .is_none_or(|held| held.share.is_none());
+    let held = known
+        .held_placement()
+        .map_or(0, |held| held.regions().count());
     let is_at_rest = matches!(known.progress(), Progress::Unsent | Progress::Answered)
         && known.regions().count() == held;
     is_whole && !known.is_skipped() && (is_at_rest || known.change().is_some())
@@ -58,13 +67,27 @@ fn change_to(service: &ServiceState, order: Order<'_>, found: &RrSet) -> Option<
     let targets = service.targets_in([found]);
     let is_known = match known.change() {
         Some(change) => change.targets == targets,
-        None => known.held_placement()?.answer(service.config(), record)?.values == found.values,
+        None => {
+            known
+                .held_placement()?
+                .answer(service.config(), record)?
+                .values
+                == found.values
+        }
     };
     let regions = service.config().regions.iter();
-    let own: Vec<_> = regions.filter_map(|region| region.values.get(&record.rtype)).collect();
-    let is_own = found.values.iter().all(|value| own.iter().any(|values| values.contains(value)));
+    let own: Vec<_> = regions
+        .filter_map(|region| region.values.get(&record.rtype))
+        .collect();
+    let is_own = found
+        .values
+        .iter()
+        .all(|value| own.iter().any(|values| values.contains(value)));
     (is_own && !is_known).then(|| OutsideChange {
-        what: clip(&format!("the nameservers answer {found} for {record}"), TEXT_LIMIT),
+        what: clip(
+            &format!("the nameservers answer {found} for {record}"),
+            TEXT_LIMIT,
+        ),
         region: None,
         is_foreign: false,
         targets,

@@ -85,6 +85,10 @@ impl Facts {
                 let texts = alerts.map(|it| format!("{} {}", it.title, it.lines.join(" ")));
                 Some(list(texts))
             }
+            Fact::PagerCalls => {
+                let calls = world.inbox.all.iter().filter(|notice| notice.is_page);
+                Some(calls.count().to_string())
+            }
             Fact::OwnersOpenPages => Some(pages(world.owner_inbox.open())),
             Fact::OpenPages => Some(pages(world.inbox.open())),
             Fact::Service(app, fact) => self.of_service(*app, fact, world, seen)?,

@@ -27,7 +27,8 @@ pub(crate) fn sends_users_to(
             }
             // The change has replaced what the provider held. Only a later write can add to its targets.
             if change.has_all_targets() {
-                return is_placed || record.regions_under_way().any(|its| its == region);
+                let may_be_sent = is_placed && record.progress() != Progress::Unsent;
+                return may_be_sent || record.regions_under_way().any(|its| its == region);
             }
         }
         is_placed

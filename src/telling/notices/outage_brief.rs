@@ -268,7 +268,10 @@ impl Outage<'_> {
         };
         let (away, staying) = (self.subject(is_away), self.subject(stays));
         if staying.count > 0 {
-            format!("Not urgent: move {staying} back to {} when it suits you.", self.region)
+            format!(
+                "Not urgent: move {staying} back to {} when it suits you.",
+                self.region
+            )
         } else if away.count > 0 {
             format!(
                 "Nothing to do: {} back automatically.",

@@ -146,7 +146,9 @@ fn word_course(course: &Course) -> (Option<String>, Option<&'static str>) {
         ),
         Course::Stuck(provider) => (
             match provider {
-                Some(provider) => format!("the change of DNS is stuck at the provider `{provider}`"),
+                Some(provider) => {
+                    format!("the change of DNS is stuck at the provider `{provider}`")
+                }
                 None => "DNS does not give the right answer".to_owned(),
             },
             Some("check the provider, or change the records there"),

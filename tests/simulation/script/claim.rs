@@ -32,6 +32,7 @@ pub enum Fact {
     Open(String),
     Pages,
     Alerts,
+    PagerCalls,
     OpenPages,
     OwnersOpenPages,
     Service(App, ServiceFact),
@@ -104,6 +105,7 @@ impl Fact {
             ["notices"] => return Ok(Self::NoticeTexts),
             ["notices", word] => return topic(word).map(Self::Notices),
             ["alerts"] => return Ok(Self::Alerts),
+            ["pager", "calls"] => return Ok(Self::PagerCalls),
             ["pages"] => return Ok(Self::Pages),
             ["open", "pages"] => return Ok(Self::OpenPages),
             ["owner", "pages"] => return Ok(Self::OwnersOpenPages),
@@ -144,7 +146,7 @@ impl Fact {
             | Self::Alerts
             | Self::OpenPages
             | Self::OwnersOpenPages => Form::Text,
-            Self::Voters => Form::Numbers,
+            Self::Voters | Self::PagerCalls => Form::Numbers,
             Self::Notices(_) => Form::Words(vec!["begins", "ends"]),
             Self::Service(_, fact) => match fact {
                 Dns(_) | History(_) => Form::Traffic,
