@@ -32,10 +32,25 @@ pub(super) fn get(
         ));
     }
 
-    let until = until.min(state.moment().wall);
+    let now = state.moment().wall;
+    if request.since_wall_ms > now {
+        return Err(invalid_field(
+            "since_wall_ms",
+            "the span begins in the future",
+        ));
+    }
+
+    let is_wanted = |service: &&ServiceState| {
+        wanted
+            .as_ref()
+            .is_none_or(|name| *name == service.config().name)
+    };
+    let services = state.services().values().filter(is_wanted);
+    let known = services.clone().map(|it| state.uptime_known_since(it));
+    let until = until.min(now);
     let since = request
         .since_wall_ms
-        .max(state.availability_known_since())
+        .max(known.min().unwrap_or(now))
         .min(until);
     let figures = |service: &ServiceState| {
         let uptime = state.uptime(service, since..until);
@@ -48,20 +63,10 @@ pub(super) fn get(
             unwatched_ms: millis(uptime.unwatched),
         }
     };
-    let is_wanted = |service: &&ServiceState| {
-        wanted
-            .as_ref()
-            .is_none_or(|name| *name == service.config().name)
-    };
     Ok(v1::GetAvailabilityResponse {
         since: convert::timestamp(since),
         until: convert::timestamp(until),
-        services: state
-            .services()
-            .values()
-            .filter(is_wanted)
-            .map(figures)
-            .collect(),
+        services: services.map(figures).collect(),
         read: None,
     })
 }

@@ -136,7 +136,11 @@ fn situation(state: &ClusterState, rows: &[Row], node_findings: &NodeFindings) -
     } = node_findings;
     if node_findings.has_quorum() {
         let prospects: Vec<_> = rows.iter().map(|row| row.prospect.clone()).collect();
-        return Situation::new(&prospects, of_cluster, state.moment().wall);
+        let situation = Situation::new(&prospects, of_cluster, state.moment().wall);
+        if state.is_restore_unconfirmed() && situation.outlook.is_none() {
+            return situation.after_restore();
+        }
+        return situation;
     }
     let is_retired = of_cluster.iter().any(|it| it.kind == FindingKind::RETIRED);
     let demand = if is_retired || is_own_disk_at_fault(members) {

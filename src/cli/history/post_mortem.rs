@@ -88,7 +88,7 @@ fn interruptions(answer: &GetIncidentResponse) -> String {
     let relapses = answer.services.iter().map(|impact| impact.relapses);
     if let Some(relapses @ 1..) = relapses.max() {
         text += &format!(
-            "* It came in **{} waves**. Its length includes the time between them.\n",
+            "* It came in **{} waves**. Its length is their sum.\n",
             u64::from(relapses) + 1
         );
     }

@@ -53,7 +53,7 @@ impl Incident {
 
     /// For how long something was down. The time between its waves does not count.
     pub fn down_time(&self, now: Moment) -> Duration {
-        down_time(self.services.values(), now)
+        down_time(self.services.values(), 0, now)
     }
 
     /// The most waves that one service has had.

@@ -79,8 +79,7 @@ impl ClusterState {
             return Uptime::default();
         };
         let (now, downtime) = (self.moment(), &track.downtime);
-        let from = span.start.max(now.moved_to(track.known_since).wall);
-        let from = from.max(self.availability_known_since());
+        let from = span.start.max(self.uptime_known_since(service));
         let until = span.end.min(now.wall).max(from);
         let sum = |dated: &Periods, recent: &Periods| {
             let recent = recent.dated(downtime.dated_until, now.elapsed, now);
@@ -102,9 +101,13 @@ impl ClusterState {
         }
     }
 
-    /// The wall time before which no downtime is known.
-    pub fn availability_known_since(&self) -> u64 {
-        let oldest = self.moment().wall.saturating_sub(millis(AVAILABILITY_KEPT));
-        oldest.max(self.incidents.downtime_since.unwrap_or_default())
+    /// The wall time before which no downtime of the service is known.
+    pub fn uptime_known_since(&self, service: &ServiceState) -> u64 {
+        let now = self.moment();
+        let track = self.incidents.tracks.get(&service.config().name);
+        let created = track.map_or(now, |track| now.moved_to(track.known_since));
+        let oldest = now.wall.saturating_sub(millis(AVAILABILITY_KEPT));
+        let counted = self.incidents.downtime_since.unwrap_or_default();
+        created.wall.max(oldest).max(counted)
     }
 }

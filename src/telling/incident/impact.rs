@@ -105,9 +105,14 @@ pub struct NameserverChange {
     records: usize,
 }
 
-/// For how long the region or a server was down for any of these services.
-pub(crate) fn down_time<'i>(impacts: impl Iterator<Item = &'i Impact>, now: Moment) -> Duration {
-    let mut spans: Spans = impacts.flat_map(Impact::down_spans).collect();
+/// For how long the region or a server was down for any of these services, from the elapsed time `since` on.
+pub(crate) fn down_time<'i>(
+    impacts: impl Iterator<Item = &'i Impact>,
+    since: u64,
+    now: Moment,
+) -> Duration {
+    let spans: Spans = impacts.flat_map(Impact::down_spans).collect();
+    let mut spans = spans.since(since);
     spans.end_at(now.elapsed);
     Duration::from_millis(spans.iter().map(|span| span.end - span.start).sum())
 }
@@ -124,6 +129,12 @@ impl Impact {
                 std::iter::once(self.first_failure.elapsed..end).collect()
             }
         }
+    }
+
+    /// The beginning of the last wave before this elapsed time.
+    pub(crate) fn wave_before(&self, time: u64) -> Option<u64> {
+        let starts = self.down_spans().into_iter().map(|span| span.start);
+        starts.filter(|start| *start <= time).max()
     }
 
     /// When the last wave began.

@@ -235,6 +235,11 @@ impl Notices {
         began.is_some_and(|began| !self.grouped.contains(&began))
     }
 
+    /// That with which an open notice has begun.
+    pub(crate) fn first_brief(&self, topic: &Topic) -> Option<&Brief> {
+        self.get(self.open.beginning_of(topic)?)?.brief.as_deref()
+    }
+
     /// The cause that an open alarm has named last.
     pub(crate) fn cause_of(&self, topic: &Topic) -> Option<&str> {
         let cause = self.causes.get(&self.open.beginning_of(topic)?);

@@ -3,11 +3,13 @@
 //! The leader words it when it logs the notice, so a message that is sent late still says what was true then.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use quorate_rules::{
     Brief, GroupKind, NoticeChange, Occasion, Priority, ServiceName, Topic, abbreviate,
 };
 
+use crate::findings::advice::Advice;
 use crate::findings::finding::Finding;
 use crate::findings::kind::FindingKind;
 use crate::findings::topic::TopicMeaning;
@@ -31,6 +33,9 @@ impl ClusterState {
         if !self.version().number.has_briefs() {
             return;
         }
+        let of_cluster = self.notices.open().filter(|topic| is_about_node(topic));
+        let briefs = of_cluster.filter_map(|topic| self.notices.first_brief(topic));
+        let mut said_of_nodes: BTreeSet<_> = briefs.map(|it| it.title.clone()).collect();
         for change in changes {
             match change {
                 NoticeChange::Begins {
@@ -41,10 +46,16 @@ impl ClusterState {
                 } if group.is_none() || is_alarm(topic) || self.notices.is_open_alone(topic) => {
                     let found = self.brief_of_beginning(&[topic], own);
                     *brief = found.map(|found| Box::new(finish(found, &[topic])));
+                    if let Some(brief) = brief.as_mut().filter(|_| is_about_node(topic)) {
+                        brief.is_repetition = !said_of_nodes.insert(brief.title.clone());
+                    }
                 }
                 NoticeChange::Ends { topic, text, brief } if self.notices.is_open_alone(topic) => {
-                    let found = self.brief_of_end(&[topic], text);
-                    *brief = Some(Box::new(finish(found, &[topic])));
+                    let mut end = finish(self.brief_of_end(&[topic], text), &[topic]);
+                    end.is_repetition |= self.notices.first_brief(topic).is_some_and(|first| {
+                        first.title == end.title || first.is_repetition && is_about_node(topic)
+                    });
+                    *brief = Some(Box::new(end));
                 }
                 _ => {}
             }
@@ -101,17 +112,25 @@ impl ClusterState {
         }
 
         let finding = self.finding_behind(first, own)?;
+        if let Some(brief) = self.brief_of_failing_provider(&finding, own) {
+            return Some(brief);
+        }
         let subject = Subject::of(prospects.iter().map(|prospect| &prospect.service));
         let (title, detail) = self
             .title_of_degradation(first, &subject)
             .unwrap_or_else(|| title_of_finding(&finding, &subject));
         let is_restore = *first == Topic::Frozen(None) && self.is_restore_unconfirmed();
+        // The switch that drops a server has rung already.
+        let is_handled = finding.kind == FindingKind::DEGRADED
+            && prospects
+                .iter()
+                .all(|it| it.users >= Users::Cached && !it.needs_person());
         let (priority, next_step) = if is_restore {
             (
                 Priority::Act,
                 "Act now: check the services, and unfreeze.".to_owned(),
             )
-        } else if situation.outlook.is_some() {
+        } else if situation.outlook.is_some() && !is_handled {
             (situation.priority, situation.next_step)
         } else if first.is_planned() {
             (Priority::Info, "This is planned work.".to_owned())
@@ -131,8 +150,7 @@ impl ClusterState {
             .filter(|_| finding.kind != FindingKind::DEGRADED);
         let users = match (first.service(), stake) {
             (Some(_), Some(stake))
-                if priority == Priority::Later
-                    || situation.outlook.is_none() && !first.is_planned() =>
+                if prospects.iter().all(|it| it.users == Users::Served) && !first.is_planned() =>
             {
                 format!("{} But {stake}.", situation.users)
             }
@@ -146,6 +164,22 @@ impl ClusterState {
             Course::Settled.word().clone_into(&mut brief.cause);
         }
         Some(brief)
+    }
+
+    /// Each node has its own finding, and they are one trouble.
+    fn brief_of_failing_provider(&self, finding: &Finding, own: &[Finding]) -> Option<Brief> {
+        let cannot_write = |it: &&Finding| it.command == Some(Advice::CheckProviders);
+        let count = own.iter().filter(cannot_write).count();
+        if !cannot_write(&finding) || count < self.voters().len() {
+            return None;
+        }
+        let lines = [
+            "Quorate cannot move users while that lasts.".to_owned(),
+            format!("Why: {}", finding.cause.as_ref()?),
+            "Check the provider and its key.".to_owned(),
+        ];
+        let title = "No node can write at the provider".to_owned();
+        Some(Brief::new(title, lines, Priority::Later))
     }
 
     /// The finding counts sites, which a reader takes for websites.
@@ -185,12 +219,20 @@ impl ClusterState {
         let text = without_name(text, first);
         // What users still suffer has a line of its own.
         let text = text.split("; but ").next().unwrap_or(text);
+        let prospects = self.prospects_behind(topics);
         let (title, detail) = match (first.service(), format!("{subject}: {text}")) {
+            _ if is_alarm(first) && prospects.iter().any(Prospect::needs_person) => {
+                (title_of_alarm(&prospects), None)
+            }
             (None, _) if fits(text) => (headline(text), None),
             (Some(_), title) if fits(&title) => (title, None),
             (None, _) => (
                 format!("The alert `{}` is over", first.word()),
                 Some(sentence(text)),
+            ),
+            (Some(_), _) if is_alarm(first) => (
+                format!("{} you", subject.with("no longer needs", "no longer need")),
+                None,
             ),
             (Some(_), _) => (
                 format!("{subject}: the alert `{}` is over", first.word()),
@@ -198,7 +240,6 @@ impl ClusterState {
             ),
         };
 
-        let prospects = self.prospects_behind(topics);
         let situation = Situation::new(&prospects, &[], self.moment().wall);
         let mut brief = if situation.outlook.is_some() {
             brief_of_situation(title, situation, &prospects)
@@ -211,6 +252,10 @@ impl ClusterState {
             ];
             Brief::new(title, lines.into_iter().flatten(), Priority::Good)
         };
+        // An end must not ring, unless a person is needed.
+        if brief.priority == Priority::Watch {
+            brief.priority = Priority::Info;
+        }
         brief.is_repetition = is_alarm(first) && self.has_outage_said(&prospects, |_| true);
         brief
     }
@@ -249,6 +294,10 @@ impl ClusterState {
 
 fn is_alarm(topic: &Topic) -> bool {
     !topic.is_planned() && topic.kind().notice().is_some_and(|notice| notice.is_alarm)
+}
+
+fn is_about_node(topic: &Topic) -> bool {
+    matches!(topic, Topic::Node(_))
 }
 
 fn names_of<'t>(topics: &[&'t Topic]) -> BTreeSet<&'t ServiceName> {
@@ -328,6 +377,17 @@ fn title_of_finding(finding: &Finding, subject: &Subject) -> (String, Option<Str
     let why = cause.map(|cause| format!("Why: {cause}"));
     let in_own_words = match finding.service {
         Some(_) => format!("{subject}: {}", finding.text),
+        // A name keeps its spelling.
+        None if finding.kind == FindingKind::DRAIN
+            && finding.text.starts_with(&finding.subject) =>
+        {
+            let is_server = finding.subject.parse::<IpAddr>().is_ok();
+            format!(
+                "{} {}",
+                if is_server { "Server" } else { "Region" },
+                finding.text
+            )
+        }
         None => headline(&finding.text),
     };
     let condition = format!("{subject} {}", finding.condition.predicate(subject.count));

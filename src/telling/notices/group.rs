@@ -90,6 +90,9 @@ pub(crate) struct Group {
     /// The priority and the cause of its last summary. From version 3 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last_said: Option<(Priority, String)>,
+    /// When it had its first summary. From version 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_said: Option<LogTime>,
 }
 
 /// How an outage is for the users of a group's services.
@@ -97,8 +100,8 @@ pub(crate) struct Group {
 pub(crate) enum Stage {
     /// They get errors from its region.
     Harm,
-    /// They get errors only for other reasons.
-    OtherHarm,
+    /// They get errors only for other reasons, or the region is just coming back.
+    Unsettled,
     Served,
 }
 
@@ -121,6 +124,7 @@ impl Group {
             key,
             channel: channel.map(str::to_owned),
             last_said: None,
+            first_said: None,
         }
     }
 
@@ -253,6 +257,7 @@ impl Group {
         self.waits_since = None;
         if occasion != Occasion::Consequence {
             self.last_said = brief.map(|brief| (brief.priority, brief.cause.clone()));
+            self.first_said = self.first_said.or(brief.map(|_| now));
             self.last_summary = now;
             self.summaries = self.summaries.saturating_add(1);
         }

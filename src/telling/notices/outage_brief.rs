@@ -8,7 +8,7 @@ use quorate_rules::{
     Brief, Failback, Occasion, Priority, RegionName, ServiceName, ServiceState, name_all, name_some,
 };
 
-use crate::incident::impact::down_time;
+use crate::incident::impact::{Impact, down_time};
 use crate::notices::brief::{brief_of_situation, title_of_alarm};
 use crate::notices::group::{Group, Stage};
 use crate::state::ClusterState;
@@ -16,6 +16,9 @@ use crate::status::prospect::{Course, Prospect, Users};
 use crate::status::situation::{Situation, most_pressing};
 use crate::status::users::Harm;
 use crate::wording::spoken::{Subject, spoken_duration};
+
+/// The verdicts of a region that comes back follow each other within this time.
+const RETURN_TIME: Duration = Duration::from_secs(10);
 
 /// What an outage has cost the services of a group. A channel of some services gets only their times.
 pub(super) struct Toll {
@@ -43,9 +46,16 @@ impl ClusterState {
         let (incident, now) = (self.incidents().get(&incident)?, self.moment());
         let names = group.services.keys();
         let impacts = names.filter_map(|name| incident.services.get(name));
+        // An incident also has the waves whose end people have got already.
+        let clock = &self.outages().clock;
+        let told = group.first_said.map_or(now, |at| clock.moment(at)).elapsed;
+        let waves = impacts.clone().filter_map(|it| it.wave_before(told));
+        let since = waves.min().filter(|_| self.version().number.has_briefs());
+        let since = since.unwrap_or_default();
+        let affected = |impact: &Impact| impact.affected.sum(since, now.elapsed);
         Some(Toll {
-            affected: impacts.clone().map(|it| it.affected(now)).max()?,
-            down: down_time(impacts, now),
+            affected: impacts.clone().map(affected).max()?,
+            down: down_time(impacts, since, now),
         })
     }
 
@@ -60,8 +70,12 @@ impl ClusterState {
         }
         // Only the end of an urgent alert depends on the other findings, which cost more.
         let mut prospects = group.services.keys().filter_map(|it| self.prospect_of(it));
-        if group.was_urgent() && prospects.any(|it| it.users.suffer() || it.needs_person()) {
-            Stage::OtherHarm
+        let mut returns = self.services_of(group).filter_map(|it| it.up_since(region));
+        let is_returning = returns.any(|since| self.log_time().since(since) < RETURN_TIME);
+        if group.was_urgent()
+            && (is_returning || prospects.any(|it| it.users.suffer() || it.needs_person()))
+        {
+            Stage::Unsettled
         } else {
             Stage::Served
         }
@@ -194,14 +208,22 @@ impl Outage<'_> {
         let region = self.region;
         let is_down = |service: &ServiceState| self.is_down_for(service);
         let (down, errors) = (self.subject(is_down), self.past_errors());
+        let is_up_in_part = self.services.iter().all(|it| it.is_partly_up(region));
         let is_known = self.prospects.iter().all(|it| it.users == Users::Served);
         let title = match self.destination(is_down) {
-            _ if down.count == 0 => format!("Region {region} is up again, but keeps failing"),
+            _ if down.count == 0 => format!("Region {region} is up again, after several failures"),
+            _ if errors.is_none() && !self.group.was_urgent() && is_up_in_part => {
+                format!("Standby region {region} has lost a server for {down}")
+            }
             _ if errors.is_none() && !self.group.was_urgent() => {
                 format!("Standby region {region} is down for {down}")
             }
             Some(to) if is_known => {
-                let all = if down.count > 2 { "All " } else { "" };
+                let all = if down.count > 2 && down.count == self.services.len() {
+                    "All "
+                } else {
+                    ""
+                };
                 format!("{all}{} in region {to}", down.with("now runs", "now run"))
             }
             _ => format!("{} left region {region}", down.with("has", "have")),
@@ -210,7 +232,9 @@ impl Outage<'_> {
             let regions = service.config().regions.iter();
             regions.filter(|it| service.is_live(&it.name)).count() > 1
         };
-        let repair = if self.services.iter().all(has_spare) {
+        let repair = if down.count == 0 {
+            format!("Not urgent: find out why {region} fails again and again.")
+        } else if is_up_in_part || self.services.iter().all(has_spare) {
             format!("Not urgent: repair {region} when you can.")
         } else {
             format!("Not urgent, but there is no standby until you repair {region}.")

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use quorate_rules::{Brief, Priority, ServiceState, Switch, SwitchStatus, Topic, name_all};
+use quorate_rules::{Brief, Cause, Priority, ServiceState, Switch, SwitchStatus, Topic, name_all};
 
 use crate::notices::apply::switch_of;
 use crate::notices::brief::{brief_of_situation, title_of_alarm};
@@ -59,7 +59,11 @@ impl ClusterState {
             (true, true) => Priority::Info,
             (true, false) => Priority::Good,
         };
-        let lines = [situation.users, reason, word_priority(priority).to_owned()];
+        let next_step = match newest.cause {
+            Cause::Outside => "Nothing to do, if that change was intended.",
+            _ => word_priority(priority),
+        };
+        let lines = [situation.users, reason, next_step.to_owned()];
         Some(Brief::new(title, lines, priority))
     }
 }

@@ -62,7 +62,8 @@ pub(crate) enum Course {
     /// With the provider that has not published the switch yet.
     Publishing(String),
     Deploy,
-    Caches,
+    /// With the region whose addresses they keep longest.
+    Caches(RegionName),
     Settled,
 }
 
@@ -86,7 +87,7 @@ impl Course {
             Self::Deciding => (13, "deciding"),
             Self::Publishing(_) => (14, "publishing"),
             Self::Deploy => (15, "deploy"),
-            Self::Caches => (16, "caches"),
+            Self::Caches(_) => (16, "caches"),
             Self::Settled => (17, "settled"),
         }
     }
@@ -148,7 +149,7 @@ impl ClusterState {
         let users = self.users(service, findings);
         let (course, recovery) = match self.wait_for_person(service) {
             Some(course) => (course, None),
-            None if users == Users::Cached => (Course::Caches, self.end_of_caches(service)),
+            None if users == Users::Cached => self.course_of_caches(service),
             None if users.suffer() => self.course_of_harm(service, findings),
             None => (Course::Settled, None),
         };
@@ -289,13 +290,17 @@ impl ClusterState {
         wall.saturating_add(u64::from(self.resolver_seconds(service)) * 1_000)
     }
 
-    fn end_of_caches(&self, service: &ServiceState) -> Option<Recovery> {
-        let regions = service.config().regions.iter();
-        let left = regions.filter_map(|region| self.errors_from_caches(service, &region.name));
-        Some(Recovery {
-            wall: self.moment().wall.saturating_add(millis(left.max()?)),
+    fn course_of_caches(&self, service: &ServiceState) -> (Course, Option<Recovery>) {
+        let regions = service.config().regions.iter().map(|region| &region.name);
+        let times = regions.filter_map(|it| Some((self.errors_from_caches(service, it)?, it)));
+        let Some((left, region)) = times.max() else {
+            return (Course::Settled, None);
+        };
+        let recovery = Recovery {
+            wall: self.moment().wall.saturating_add(millis(left)),
             is_earliest: false,
-        })
+        };
+        (Course::Caches(region.clone()), Some(recovery))
     }
 }
 

@@ -42,6 +42,18 @@ impl Situation {
         }
     }
 
+    /// Until a person confirms a restore, nothing fails over.
+    #[must_use]
+    pub fn after_restore(self) -> Self {
+        let (outlook, demand) = word_course(&Course::Restored);
+        Self {
+            outlook: outlook.as_deref().map(sentence),
+            next_step: format!("Act now: {}.", demand.unwrap_or_default()),
+            priority: Priority::Act,
+            ..self
+        }
+    }
+
     /// For a node that knows no verdicts. Its own probes of the `failing` services fail.
     pub fn without_quorum(failing: &[&ServiceName], demand: &str) -> Self {
         let users = if failing.is_empty() {
@@ -73,7 +85,7 @@ pub(crate) fn most_pressing(prospects: &[Prospect]) -> Option<&Prospect> {
 /// The next step, where nothing more exact is known.
 pub(crate) fn word_priority(priority: Priority) -> &'static str {
     match priority {
-        Priority::Act => "Act now, before users are hit.",
+        Priority::Act => "Act now: look at the cause.",
         Priority::Watch => NOTHING_NOW,
         Priority::Later => "Not urgent: mend it when you can.",
         Priority::Info | Priority::Good => "Nothing to do.",
@@ -168,8 +180,8 @@ fn word_course(course: &Course) -> (Option<String>, Option<&'static str>) {
             (format!("they wait for the DNS provider `{provider}`"), None)
         }
         Course::Deploy => ("a deploy is running".to_owned(), None),
-        Course::Caches => (
-            "DNS is changed, but caches keep the old address".to_owned(),
+        Course::Caches(region) => (
+            format!("DNS is changed, but caches keep the old address in {region}"),
             None,
         ),
         Course::Settled => return (None, None),
@@ -214,7 +226,7 @@ fn word_recovery(recovery: Recovery, now: u64) -> String {
     let seconds = recovery.wall.saturating_sub(now).div_ceil(1_000);
     let step = if seconds > 90 { 60 } else { 5 };
     let left = spoken_duration(Duration::from_secs(seconds.max(1).next_multiple_of(step)));
-    let minute = recovery.wall.div_ceil(60_000) % (24 * 60);
+    let minute = recovery.wall.saturating_add(30_000) / 60_000 % (24 * 60);
     if recovery.is_earliest {
         format!(": at least {left} more")
     } else {

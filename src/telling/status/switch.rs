@@ -47,7 +47,8 @@ pub(crate) fn reason_of_switch(switch: &Switch) -> String {
     let outage = match (switch.cause.departure(), left) {
         (Some(Departure::Down), Some(left)) => format!("{left} is down"),
         (Some(Departure::Degraded), Some(left)) => format!("{left} fails too often"),
-        _ => "a server leaves or returns".to_owned(),
+        _ if switch.dropped.is_empty() => "all servers are back".to_owned(),
+        _ => "not all servers are in service".to_owned(),
     };
     wording(switch, outage).1
 }

@@ -101,6 +101,11 @@ async fn mistakes_are_named() {
             2,
             "--until must be later than --since",
         ),
+        (
+            "history availability --since 2099-01-01",
+            2,
+            "begins in the future",
+        ),
         ("history availability --since yesterday", 2, "yesterday"),
         ("status -o csv", 2, "only `history availability` has CSV"),
     ] {

@@ -77,7 +77,7 @@ async fn every_second_request_fails_behind_a_load_balancer() {
     west_says(&cluster, "sites see probe 1 go wrong");
     assert!(
         channels
-            .wait_for(CHAT, "region west is degraded")
+            .wait_for(CHAT, "Region west is degraded")
             .contains(&reason)
     );
     wait_for_warning(&channels, "the certificate expires in 6 days");

@@ -212,3 +212,31 @@ fn an_alarm_is_sent_again_when_its_cause_changes() {
         "{said:?}"
     );
 }
+
+#[test]
+fn a_second_failure_soon_after_an_outage_has_its_own_figures() {
+    let mut world = settled(World::pair(2));
+    world.kill("west", 0..2);
+    world.run(100);
+    world.revive("west", 0..2);
+    assert_eq!(last_alert(&mut world, 20).title, "Region west is up again");
+
+    world.kill("west", 0..2);
+    let said = titles(&mut world, 30);
+    assert_eq!(said, ["Standby region west is down for app-0 and app-1"]);
+    world.revive("west", 0..2);
+    let end = last_alert(&mut world, 330);
+    assert_eq!(end.lines[1], "The outage lasted 31 s. No user had errors.");
+}
+
+#[test]
+fn a_region_that_returns_service_by_service_is_one_alert() {
+    let mut world = thirteen_services();
+    world.kill("west", ALL);
+    alerts(&mut world, 60);
+    world.revive("west", 0..9);
+    let mut said = titles(&mut world, 8);
+    world.revive("west", ALL);
+    said.extend(titles(&mut world, 20));
+    assert_eq!(said, ["Region west is up again"]);
+}
