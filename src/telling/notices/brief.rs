@@ -391,7 +391,12 @@ fn title_of_finding(finding: &Finding, subject: &Subject) -> (String, Option<Str
         None => headline(&finding.text),
     };
     let condition = format!("{subject} {}", finding.condition.predicate(subject.count));
-    if finding.restates_condition {
+    if finding.kind == FindingKind::STUCK {
+        (
+            format!("DNS is stuck for {subject}"),
+            Some(format!("Why: {finding}")),
+        )
+    } else if finding.restates_condition {
         (condition, why)
     } else if fits(&in_own_words) {
         (in_own_words, why)

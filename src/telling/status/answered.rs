@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorate_rules::{
-    OutsideChange, Placement, Progress, Record, RecordDelivery, RecordValue, RegionName,
-    ServiceState, TargetName,
+    Cause, NameserverLine, OutsideChange, Placement, Progress, Record, RecordDelivery, RecordValue,
+    RegionName, ServiceState, TargetName,
 };
 
 use crate::incident::exposure::are_answers_known;
-use crate::incident::late_nameservers::placements_since_publication;
 use crate::state::ClusterState;
 
 impl ClusterState {
@@ -49,18 +48,32 @@ impl ClusterState {
     }
 }
 
-/// Whether the open switch brings in the region, and no nameserver has followed yet.
+/// Whether only switches have brought in the region that no nameserver was seen to follow. They may have been replaced since.
 fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
     let delivery = service.delivery();
-    let was_published = || {
-        let published = placements_since_publication(service).pop();
-        published.is_none_or(|placement| placement.has(region))
-    };
-    service.open().is_some()
-        && service.has_traffic(region)
-        && !delivery.records().iter().any(has_arrived)
-        && delivery.found_targets().all(|it| it.region != *region)
-        && !was_published()
+    if service.open().is_none()
+        || service.has_traffic(region) && delivery.records().iter().any(has_arrived)
+        || delivery.found_targets().any(|it| it.region == *region)
+    {
+        return false;
+    }
+    let own = service.config().region(region).into_iter();
+    let values: Vec<_> = own.flat_map(|it| it.values.values().flatten()).collect();
+    let has_region = |line: &NameserverLine| values.iter().any(|value| line.has(value));
+
+    for switch in service.switches().filter(|it| it.took_effect().is_some()) {
+        let evidence = switch.evidence.get();
+        let was_found = switch.cause == Cause::Adopt && evidence.answers.is_empty();
+        let is_published = switch.answered().is_some() || was_found;
+        if evidence.answers.iter().any(has_region) || is_published && switch.placement().has(region)
+        {
+            return false;
+        }
+        if is_published {
+            break;
+        }
+    }
+    true
 }
 
 /// Whether a nameserver answers the decision in effect for this record.

@@ -1,6 +1,7 @@
 //! Each notice that begins also ends, under the same key, and not before its condition. It says what is true, and names the cause.
 
 use quorate::proto::v1::Phase;
+use quorate::rules::Incarnation;
 
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
@@ -98,13 +99,22 @@ fn judge_sweep(scene: &Scene<'_>, end: &Notice, court: &mut Court) {
     let is_left_over = last.is_none_or(|it| it.is_over || Some(it.at) <= scene.world.restored_at);
     court.require(
         "notices/sweep",
-        is_left_over || end.subject.ends_with("no-leader"),
+        is_left_over || has_lost_key(scene, end) || end.subject.ends_with("no-leader"),
         || format!("{} is not over", end.subject),
     );
 }
 
+/// The lost cluster may have given such a key to another alert. So the restored one pages again under its own, and sweeps this.
+fn has_lost_key(scene: &Scene<'_>, notice: &Notice) -> bool {
+    let own = format!("/alert/{}/", Incarnation::of_term(scene.seen.term));
+    notice.subject.contains("/alert/") && !notice.subject.contains(&own)
+}
+
 /// How much longer the end takes if the log may not know the beginning.
 pub(super) fn time_for_lost(scene: &Scene<'_>, notice: &Notice) -> Result<u64, Excuse> {
+    if has_lost_key(scene, notice) {
+        return Ok(SWEEP);
+    }
     let backup = scene
         .seen
         .calls

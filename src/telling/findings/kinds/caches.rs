@@ -32,8 +32,14 @@ pub(super) fn cached(survey: &Survey<'_>, region: &RegionName) -> Option<Finding
     }
     let (what, condition) = if service.has_traffic(region) {
         (format!("a dead server of {region}"), Condition::Warning)
-    } else {
+    } else if service
+        .switches()
+        .next()
+        .is_some_and(|last| last.left_region() == Some(region))
+    {
         (region.to_string(), Condition::FailedOver)
+    } else {
+        (region.to_string(), Condition::Warning)
     };
     let text = format!("some users still get errors from {what}");
     let finding = survey.finding(FindingKind::CACHED, region.as_str(), text);
