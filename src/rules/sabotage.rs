@@ -54,6 +54,8 @@ sabotages! {
     PublishStrangers = "publish-strangers",
     /// The status takes a decision for what users get.
     DecidedIsDone = "decided-is-done",
+    /// The alerts of an outage call users served, whatever the findings say.
+    AlertsIgnoreFindings = "alerts-ignore-findings",
     /// The death of a drained region counts as any other.
     RingForDrained = "ring-for-drained",
     /// Every outage during a deploy is planned work.

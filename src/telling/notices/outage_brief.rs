@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_rules::{
-    Brief, Failback, Occasion, Priority, RegionName, ServiceName, ServiceState, name_all, name_some,
+    Brief, Failback, Occasion, Priority, RegionName, Sabotage, ServiceName, ServiceState, name_all,
+    name_some,
 };
 
 use crate::incident::impact::{Impact, down_time};
@@ -101,7 +102,11 @@ impl ClusterState {
         occasion: Occasion,
     ) -> Brief {
         let services: Vec<_> = self.services_of(group).collect();
-        let prospect = |service: &&ServiceState| self.prospect(service, &self.findings(service));
+        let prospect = |service: &&ServiceState| {
+            let mut findings = self.findings(service);
+            findings.retain(|_| !Sabotage::AlertsIgnoreFindings.active());
+            self.prospect(service, &findings)
+        };
         let outage = Outage {
             state: self,
             group,

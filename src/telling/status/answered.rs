@@ -48,13 +48,21 @@ impl ClusterState {
     }
 }
 
-/// Whether only switches have brought in the region that no nameserver was seen to follow. They may have been replaced since.
+/// Whether the region is only in switches or edits that no nameserver was seen to follow. They may have been replaced since.
 fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
     let delivery = service.delivery();
-    if service.open().is_none()
-        || service.has_traffic(region) && delivery.records().iter().any(has_arrived)
-        || delivery.found_targets().any(|it| it.region == *region)
+    if delivery
+        .changes()
+        .flat_map(published_targets)
+        .any(|it| it.region == *region)
     {
+        return false;
+    }
+    if service.open().is_none() {
+        let is_found = delivery.found_targets().any(|it| it.region == *region);
+        return is_found && !service.has_traffic(region);
+    }
+    if service.has_traffic(region) && delivery.records().iter().any(has_arrived) {
         return false;
     }
     let own = service.config().region(region).into_iter();
@@ -74,6 +82,16 @@ fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
         }
     }
     true
+}
+
+/// The targets of an edit also have what late nameservers answer. While those have another region, the new one may be at none.
+fn published_targets(change: &OutsideChange) -> impl Iterator<Item = &TargetName> {
+    let is_new = |target: &TargetName| change.region.as_ref() == Some(&target.region);
+    let is_late = !change.targets.iter().all(is_new);
+    change
+        .targets
+        .iter()
+        .filter(move |target| !(is_late && is_new(target)))
 }
 
 /// Whether a nameserver answers the decision in effect for this record.
@@ -96,10 +114,8 @@ fn found_values(
     let mut found = BTreeSet::new();
     for region in &service.config().regions {
         let is_found = |value: &&RecordValue| {
-            change.targets.contains(&TargetName {
-                region: region.name.clone(),
-                server: value.address(),
-            })
+            published_targets(change)
+                .any(|it| it.region == region.name && it.server == value.address())
         };
         let values = region.values.get(&record.rtype).into_iter().flatten();
         found.extend(values.filter(is_found).cloned());

@@ -6,8 +6,8 @@ use super::court::{Court, unless};
 use super::scene::Scene;
 use crate::simulation::world::inbox::Alert;
 
-/// A channel that has failed is tried again within this time.
-const RETRY: u64 = 45_000;
+/// A new leader has sent what was left within this time.
+const CATCH_UP: u64 = 15_000;
 
 pub fn look(scene: &Scene<'_>, court: &mut Court) {
     for alert in scene.notices.iter().filter_map(|it| it.alert.as_ref()) {
@@ -52,7 +52,7 @@ impl Alerts {
             };
             let is_true = time_to_tell(case).and_then(|time| {
                 let since = at.saturating_sub(time);
-                let is_late = case.was_shaken(at.saturating_sub(RETRY).max(1));
+                let is_late = case.was_shaken(at.saturating_sub(CATCH_UP).max(1));
                 unless(
                     is_late || case.service.born_at > since,
                     "it may have come late",
