@@ -49,8 +49,8 @@ impl ClusterState {
         let impacts = names.filter_map(|name| incident.services.get(name));
         // An incident also has the waves whose end people have got already.
         let clock = &self.outages().clock;
-        let told = group.first_said.map_or(now, |at| clock.moment(at)).elapsed;
-        let waves = impacts.clone().filter_map(|it| it.wave_before(told));
+        let said = group.first_said.map_or(now, |at| clock.moment(at)).elapsed;
+        let waves = impacts.clone().filter_map(|it| it.wave_before(said));
         let since = waves.min().filter(|_| self.version().number.has_briefs());
         let since = since.unwrap_or_default();
         let affected = |impact: &Impact| impact.affected.sum(since, now.elapsed);

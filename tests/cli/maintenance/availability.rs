@@ -103,7 +103,7 @@ async fn mistakes_are_named() {
         ),
         (
             "history availability --since 2099-01-01",
-            2,
+            8,
             "begins in the future",
         ),
         ("history availability --since yesterday", 2, "yesterday"),
