@@ -68,8 +68,7 @@ async fn the_current_verdicts_then_each_change() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "tier: changed"]
+#[tokio::test(start_paused = true)]
 async fn one_who_does_not_listen_is_cut_off_and_nothing_piles_up() {
     let fake = Fake::new().with_app();
     let server = Verdicts::new(fake.clone(), CancellationToken::new(), Exports::default());
@@ -79,6 +78,7 @@ async fn one_who_does_not_listen_is_cut_off_and_nothing_piles_up() {
         .unwrap();
     for round in 0..100 {
         fake.report(|node, region| region != "eu-west-3" || (node + round) % 2 == 0);
+        // The paused clock moves only once the server has seen the change.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     // Nobody reads for longer than the server's patience.
