@@ -255,6 +255,8 @@ def public_facts(port: int) -> set[str]:
 def main(sources, programs, expected, home, cleanup):
     code = "".join(file.read_text() for file in sorted(sources.glob("src/**/*.rs")))
     routes = re.findall(r'\.route\(\s*"([^"]+)"', code)
+    # The page has a table of its files.
+    routes += re.findall(r'\(\s*"(/[^"]*)",[^()]*include_str!', code)
     metrics = set(re.findall(r'(?:counter|gauge|histogram)!\(\s*"(quorate_\w+)"', code))
 
     regions = {"west": Region(), "east": Region()}
