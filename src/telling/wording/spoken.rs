@@ -45,7 +45,7 @@ impl fmt::Display for Subject {
     }
 }
 
-/// Rounded up to seconds, and without a lone `m`: `45 s`, `3 min 8 s`, `2 h 5 min`.
+/// In whole seconds, and without a lone `m`: `45 s`, `3 min 8 s`, `2 h 5 min`.
 pub(crate) fn spoken_duration(span: Duration) -> String {
     let seconds = span.as_secs().max((!span.is_zero()).into());
     let (hours, minutes) = (seconds / 3_600, seconds / 60 % 60);
