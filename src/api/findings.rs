@@ -84,9 +84,11 @@ fn ill_health(member: &MemberStatus, is_provider_at_fault: bool) -> Option<Findi
             } else {
                 format!("{node} cannot write")
             };
-            Finding::about(topic, text)
+            let mut finding = Finding::about(topic, text)
                 .because([&[error], &member.warnings[..]].concat().join("; "))
-                .with_command(Advice::CheckProviders)
+                .with_command(Advice::CheckProviders);
+            finding.is_providers_fault = is_provider_at_fault;
+            finding
         }
         _ => Finding::about(topic, &member.problem).with_command(Advice::MemberList),
     })

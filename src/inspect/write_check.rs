@@ -10,8 +10,8 @@ use quorate_rules::{Record, RegionName, RrSet, RuleOutcome, ServiceName, clean};
 /// Why it could not.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteFailure {
-    /// Begins with the record.
-    pub text: String,
+    /// Without the name of the record: other records of the zone may fail alike.
+    pub why: String,
     pub cause: Cause,
 }
 
@@ -27,9 +27,9 @@ pub enum Cause {
 }
 
 impl WriteFailure {
-    fn new(record: &Record, why: &str, cause: Cause) -> Self {
+    fn new(why: &str, cause: Cause) -> Self {
         Self {
-            text: clean(&format!("{record}: {why}")),
+            why: clean(why),
             cause,
         }
     }
@@ -43,7 +43,7 @@ impl InspectContext {
         record: &Record,
     ) -> Result<(), WriteFailure> {
         let inspector = self.required_inspector(service, record)?;
-        in_time(record, read(&inspector, record)).await
+        in_time(read(&inspector, record)).await
     }
 
     /// Checks the permissions too. `standbys` are the values that a failover would write.
@@ -54,7 +54,7 @@ impl InspectContext {
         standbys: &[(RegionName, RrSet)],
     ) -> Result<(), WriteFailure> {
         let inspector = self.required_inspector(service, record)?;
-        in_time(record, check_in_full(&inspector, record, standbys)).await
+        in_time(check_in_full(&inspector, record, standbys)).await
     }
 
     fn required_inspector(
@@ -64,7 +64,7 @@ impl InspectContext {
     ) -> Result<Inspector, WriteFailure> {
         self.inspector(Some(service), record).ok_or_else(|| {
             let missing = self.missing_provider(&record.provider);
-            WriteFailure::new(record, &missing.detail, Cause::Zone)
+            WriteFailure::new(&missing.detail, Cause::Zone)
         })
     }
 }
@@ -87,7 +87,7 @@ pub async fn check_in_full(
     // A right that only a write can show is unknown, and counts as granted: the provider will never say more.
     let failed = findings().find(|it| it.outcome == RuleOutcome::Fail);
     match failed.or_else(|| findings().find(|it| it.is_inconclusive())) {
-        Some(it) => Err(WriteFailure::new(record, &it.detail, cause(inspector, it))),
+        Some(it) => Err(WriteFailure::new(&it.detail, cause(inspector, it))),
         None => Ok(()),
     }
 }
@@ -110,16 +110,15 @@ async fn read(inspector: &Inspector, record: &Record) -> Result<(), WriteFailure
     } else {
         Cause::Record
     };
-    Err(WriteFailure::new(record, &error.to_string(), cause))
+    Err(WriteFailure::new(&error.to_string(), cause))
 }
 
 async fn in_time(
-    record: &Record,
     check: impl Future<Output = Result<(), WriteFailure>>,
 ) -> Result<(), WriteFailure> {
     timeout(RECORD_TIMEOUT, check).await.unwrap_or_else(|_| {
         let why = format!("no answer within {} s", RECORD_TIMEOUT.as_secs());
-        Err(WriteFailure::new(record, &why, Cause::NoAnswer))
+        Err(WriteFailure::new(&why, Cause::NoAnswer))
     })
 }
 

@@ -11,7 +11,7 @@ use super::background::in_turn;
 use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
 use super::write::{Obstacle, TEXT_LIMIT};
-use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
+use super::{Leader, LeadershipLost, Log, NameData, UNCONFIRMED_PAUSE};
 use quorate_base::process::{Purpose, with_purpose};
 use quorate_providers::budget::Lane;
 use quorate_providers::{FenceReading, Reading};
@@ -178,6 +178,17 @@ impl<L: Log> Leader<L> {
             );
             self.report_drift(&service, Drift::Behind(behind), &answers)
                 .await?;
+        } else if let Some(late) = Box::pin(self.unpublished(&service, &readings)).await {
+            let late: Vec<_> = late
+                .iter()
+                .map(|(record, it)| (*record, Some(it)))
+                .collect();
+            let behind = format!(
+                "the provider holds {to}, but has not published it: {}",
+                describe_answers(&late)
+            );
+            self.report_drift(&service, Drift::Behind(behind), &late)
+                .await?;
         } else {
             self.report_drift(&service, Drift::None, &[]).await?;
         }
@@ -210,6 +221,30 @@ impl<L: Log> Leader<L> {
             _ => {}
         }
         Ok(())
+    }
+
+    /// What the nameservers answer after a restore, if none has what the provider holds. The lost nodes may have just written that.
+    async fn unpublished<'r>(
+        &self,
+        service: &ServiceState,
+        readings: &'r [(Record, Reading)],
+    ) -> Option<Vec<(&'r Record, RrSet)>> {
+        if !self.log.with_state(|state| state.is_restore_unconfirmed()) {
+            return None;
+        }
+        let mut late = vec![];
+        for (record, reading) in readings {
+            let held = reading.rrset.as_ref()?;
+            for reply in self.answers(&service.config().name, record, held).await {
+                match reply.data {
+                    Some(NameData::Values(found)) if found.values == held.values => return None,
+                    Some(NameData::Values(found)) => late.push((record, found)),
+                    Some(NameData::Alias) | None => {}
+                }
+            }
+        }
+        late.dedup();
+        (!late.is_empty()).then_some(late)
     }
 
     /// The servers of new records, chosen as for any other write. `None` if the service has changed meanwhile.

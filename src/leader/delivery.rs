@@ -345,7 +345,8 @@ impl<L: Log> Leader<L> {
                         attempts.writes.put_off(None);
                     } else if asks_instead {
                         attempts.asked_instead = Instant::now();
-                        let change = Box::pin(self.change_of_unread(assignment.order(assigned)));
+                        let change =
+                            Box::pin(self.report_of_unread(assignment.order(assigned), &failed));
                         reports.extend(change.await?.map(|report| (record.clone(), report)));
                     }
                     excuse.unwrap_or_else(|| {

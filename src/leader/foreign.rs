@@ -43,7 +43,7 @@ impl<L: Log> Leader<L> {
             Err(obstacle) => match self.reports_instead_of(order, &obstacle).await? {
                 Some(excuse) => excuse,
                 None => {
-                    let change = Box::pin(self.change_of_unread(order)).await?;
+                    let change = Box::pin(self.report_of_unread(order, &obstacle)).await?;
                     change.into_iter().chain([failed(obstacle)]).collect()
                 }
             },
@@ -102,11 +102,7 @@ impl<L: Log> Leader<L> {
         if !self.can_do_without(order) {
             return Ok(None);
         }
-        let asking = Box::pin(self.answers(name, record, order.rrset));
-        let mut replies = self
-            .unless_superseded(name, order.fence.epoch, asking)
-            .await?;
-        replies.retain(|reply| !reply.line.is_silent());
+        let replies = self.replies_about(order).await?;
 
         let leads_away = |reply: &NameserverReply| match &reply.data {
             Some(NameData::Alias) => true,

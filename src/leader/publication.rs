@@ -3,7 +3,7 @@
 use futures::future::try_join_all;
 
 use super::delivery::{AssignedRecord, Assignment};
-use super::write::Interruption;
+use super::write::{Interruption, Order};
 use super::{Leader, Log, NameserverReply};
 use quorate_rules::{Record, RecordReport, RrSet, Sabotage, ServiceName, ServiceState};
 
@@ -55,6 +55,19 @@ impl<L: Log> Leader<L> {
                 .collect()
         });
         reports.unwrap_or_default()
+    }
+
+    /// The replies of the nameservers that are not silent. A new decision does not wait for them.
+    pub(super) async fn replies_about(
+        &self,
+        order: Order<'_>,
+    ) -> Result<Vec<NameserverReply>, Interruption> {
+        let asking = Box::pin(self.answers(order.service, order.record, order.rrset));
+        let mut replies = self
+            .unless_superseded(order.service, order.fence.epoch, asking)
+            .await?;
+        replies.retain(|reply| !reply.line.is_silent());
+        Ok(replies)
     }
 
     /// Empty if no nameserver can show the record.

@@ -205,10 +205,7 @@ impl<L: Log> Leader<L> {
         reading: &Reading,
     ) -> Result<Vec<TargetName>, Interruption> {
         let (name, record) = (order.service, order.record);
-        let asking = Box::pin(self.answers(name, record, order.rrset));
-        let replies = self
-            .unless_superseded(name, order.fence.epoch, asking)
-            .await?;
+        let replies = self.replies_about(order).await?;
         let answered = self.with_service(name, |_, service| {
             let regions = service.config().regions.iter();
             let values = regions

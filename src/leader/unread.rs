@@ -1,89 +1,91 @@
 //! Learns from the nameservers where a record leads while its provider cannot be read. A person may have repaired it by hand.
 //!
-//! That only tells what users get. The change names no region, so no decision follows from it.
+//! That only tells what users get. The report names no region, so no decision follows from it.
 
-use std::time::Duration;
-
-use tokio::time::timeout;
-
-use super::write::{Interruption, Order, TEXT_LIMIT};
-use super::{Leader, Log, NameData};
-use quorate_rules::{OutsideChange, Progress, RecordReport, RrSet, ServiceState, clip};
-
-/// The next attempt at the provider waits no longer for the nameservers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+use super::write::{Interruption, Obstacle, ObstacleKind, Order, TEXT_LIMIT};
+use super::{Leader, Log, NameData, NameserverReply};
+use quorate_rules::{
+    OutsideChange, Progress, Record, RecordDelivery, RecordReport, RrSet, ServiceState, TargetName,
+    clip,
+};
 
 impl<L: Log> Leader<L> {
-    /// What to log before the failure, if all nameservers agree on something new.
-    pub(super) async fn change_of_unread(
+    /// What to log before the failure, if the nameservers say something new.
+    pub(super) async fn report_of_unread(
         &self,
         order: Order<'_>,
+        obstacle: &Obstacle,
     ) -> Result<Option<RecordReport>, Interruption> {
-        let (name, record) = (order.service, order.record);
-        let is_settled = |service: &ServiceState| is_settled(service, order);
-        if !self.version().skips_foreign_records() || !self.service_is(name, is_settled) {
+        let was_read = matches!(obstacle.kind, ObstacleKind::ForeignValues);
+        if was_read || !self.version().skips_foreign_records() {
             return Ok(None);
         }
-        let asking = Box::pin(timeout(
-            ANSWER_TIMEOUT,
-            self.answers(name, record, order.rrset),
-        ));
-        let replies = self
-            .unless_superseded(name, order.fence.epoch, asking)
-            .await?;
-        let replies = replies.unwrap_or_default();
-        let Some(first) = replies.first() else {
-            return Ok(None);
-        };
-        let is_agreed = replies.iter().all(|reply| reply.data == first.data);
-        let Some(NameData::Values(found)) = first.data.as_ref().filter(|_| is_agreed) else {
-            return Ok(None);
-        };
-        let change = self.with_service(name, |_, service| change_to(service, order, found));
-        Ok(change.flatten().map(RecordReport::Changed))
+        let replies = self.replies_about(order).await?;
+        let report = |service: &ServiceState| report_of(service, order.record, replies);
+        let report = self.with_service(order.service, |_, service| report(service));
+        Ok(report.flatten())
     }
 }
 
-/// Whether no write of Quorate can explain a new answer.
-fn is_settled(service: &ServiceState, order: Order<'_>) -> bool {
-    let Some(known) = service.delivery().record(order.record) else {
-        return false;
+fn report_of(
+    service: &ServiceState,
+    record: &Record,
+    replies: Vec<NameserverReply>,
+) -> Option<RecordReport> {
+    let known = service.delivery().record(record)?;
+    let data = &replies.first().filter(|_| !known.is_skipped())?.data;
+    let found = match data {
+        Some(NameData::Values(found)) if replies.iter().all(|it| it.data == *data) => Some(found),
+        _ => None,
     };
-    let is_whole = known
-        .held_placement()
-        .is_none_or(|held| held.share.is_none());
-    let held = known
-        .held_placement()
-        .map_or(0, |held| held.regions().count());
-    let is_at_rest = matches!(known.progress(), Progress::Unsent | Progress::Answered)
-        && known.regions().count() == held;
-    is_whole && !known.is_skipped() && (is_at_rest || known.change().is_some())
+    if is_at_rest(known) {
+        return change_to(service, known, found?).map(RecordReport::Changed);
+    }
+
+    // A write of Quorate may have arrived without an answer, so nobody is said to have changed the record.
+    let has_moved = found.is_some_and(|found| !is_as_held(service, known, found));
+    let lines = replies.into_iter().map(|reply| reply.line);
+    (!known.is_held()).then(|| RecordReport::Answers(lines.filter(|_| has_moved).collect()))
 }
 
-/// `None` unless the values are news, and all of the service file.
-fn change_to(service: &ServiceState, order: Order<'_>, found: &RrSet) -> Option<OutsideChange> {
-    let record = order.record;
-    let known = service.delivery().record(record)?;
+/// Whether no write of Quorate can explain a new answer.
+fn is_at_rest(known: &RecordDelivery) -> bool {
+    let held = known.held_placement();
+    let regions = held.as_ref().map_or(0, |held| held.regions().count());
+    let is_done = matches!(known.progress(), Progress::Unsent | Progress::Answered)
+        && known.regions().count() == regions;
+    held.is_none_or(|held| held.share.is_none()) && (is_done || known.change().is_some())
+}
+
+/// Whether the values are those that the provider last showed. Of a rollout, a nameserver answers one region at a time.
+fn is_as_held(service: &ServiceState, known: &RecordDelivery, found: &RrSet) -> bool {
+    known.held_placement().is_some_and(|held| {
+        let answer = held.answer(service.config(), known.record());
+        let targets = service.targets_in([found]);
+        answer.is_some_and(|answer| answer.values == found.values)
+            || held.share.is_some() && targets.iter().any(|target| target.is_in(&held))
+    })
+}
+
+/// `None` unless the values are news.
+fn change_to(
+    service: &ServiceState,
+    known: &RecordDelivery,
+    found: &RrSet,
+) -> Option<OutsideChange> {
+    let record = known.record();
     let targets = service.targets_in([found]);
-    let is_known = match known.change() {
-        Some(change) => change.targets == targets,
-        None => {
-            known
-                .held_placement()?
-                .answer(service.config(), record)?
-                .values
-                == found.values
+    let is_elsewhere = service.is_elsewhere(record, found);
+    let is_news = match known.change() {
+        // What the provider showed stays, as the nameservers may only be late.
+        Some(change) if change.is_foreign || change.region.is_some() => {
+            let is_late = |it: &TargetName| known.regions().any(|own| *own == it.region);
+            !is_elsewhere && change.targets != targets && !targets.iter().any(is_late)
         }
+        Some(change) => change.targets != targets,
+        None => known.held_placement().is_some() && !is_as_held(service, known, found),
     };
-    let regions = service.config().regions.iter();
-    let own: Vec<_> = regions
-        .filter_map(|region| region.values.get(&record.rtype))
-        .collect();
-    let is_own = found
-        .values
-        .iter()
-        .all(|value| own.iter().any(|values| values.contains(value)));
-    (is_own && !is_known).then(|| OutsideChange {
+    let change = OutsideChange {
         what: clip(
             &format!("the nameservers answer {found} for {record}"),
             TEXT_LIMIT,
@@ -91,7 +93,8 @@ fn change_to(service: &ServiceState, order: Order<'_>, found: &RrSet) -> Option<
         region: None,
         is_foreign: false,
         targets,
-        is_elsewhere: false,
+        is_elsewhere,
         is_out_of_reach: false,
-    })
+    };
+    (is_news && change.has_all_targets()).then_some(change)
 }

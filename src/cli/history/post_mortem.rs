@@ -85,12 +85,15 @@ fn name_or_count(services: &[&str]) -> String {
 /// The waves, and the time without a quorum.
 fn interruptions(answer: &GetIncidentResponse) -> String {
     let mut text = String::new();
-    let relapses = answer.services.iter().map(|impact| impact.relapses);
-    if let Some(relapses @ 1..) = relapses.max() {
-        text += &format!(
-            "* It came in **{} waves**. Its length is their sum.\n",
-            u64::from(relapses) + 1
-        );
+    let most = answer.services.iter().max_by_key(|impact| impact.relapses);
+    if let Some(impact) = most.filter(|impact| impact.relapses > 0) {
+        let waves = u64::from(impact.relapses) + 1;
+        let length = if impact.first_relapses.len() < impact.relapses as usize {
+            "can include the time between them"
+        } else {
+            "is their sum"
+        };
+        text += &format!("* It came in **{waves} waves**. Its length {length}.\n");
     }
     if !answer.standstills.is_empty() {
         let time = ms(answer.standstills.iter().map(|it| it.duration_ms).sum());
@@ -713,6 +716,21 @@ mod tests {
         ] {
             rest = rest.split_once(part).expect(part).1;
         }
+    }
+
+    #[test]
+    fn the_length_is_called_a_sum_only_while_all_waves_are_known() {
+        let told = |relapses| {
+            let mut app = outage("app", 1, 90);
+            app.relapses = relapses;
+            app.first_relapses.push(Relapse::default());
+            interruptions(&GetIncidentResponse {
+                services: vec![app],
+                ..Default::default()
+            })
+        };
+        assert!(told(1).contains("**2 waves**. Its length is their sum."));
+        assert!(told(8).contains("**9 waves**. Its length can include the time between them."));
     }
 
     #[test]

@@ -151,7 +151,7 @@ impl Book {
         let unwritable = failed.into_iter().map(|(target, failure)| Unwritable {
             service: target.service.clone(),
             record: target.record.clone(),
-            error: failure.text.clone(),
+            error: format!("{}: {}", target.record, failure.why),
         });
         unwritable.collect()
     }

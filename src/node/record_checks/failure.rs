@@ -14,7 +14,7 @@ const LONGEST_PAUSE_AFTER_REFUSAL: Duration = Duration::from_mins(5);
 
 #[derive(Debug)]
 pub(super) struct Failure {
-    pub text: String,
+    pub why: String,
     cause: Cause,
     pub first_at: Instant,
     pub last_at: Instant,
@@ -25,7 +25,7 @@ impl Failure {
     pub(super) fn note(place: &mut Option<Self>, found: WriteFailure) {
         let now = Instant::now();
         *place = Some(Self {
-            text: found.text,
+            why: found.why,
             cause: found.cause,
             first_at: place.as_ref().map_or(now, |earlier| earlier.first_at),
             last_at: now,

@@ -162,7 +162,7 @@ fn note_results(book: &mut Book, results: Results) {
     for (job, result) in results {
         let record = &job.target.record;
         match (&result, book.has_failed(record)) {
-            (Err(failure), false) => warn!("this node cannot write {}", failure.text),
+            (Err(failure), false) => warn!("this node cannot write {record}: {}", failure.why),
             (Ok(()), true) => info!("this node can write {record} again"),
             _ => {}
         }

@@ -49,8 +49,8 @@ async fn check(book: &mut Book, seconds: u32, fault: impl Fn(&Job) -> Option<Cau
         let mut results = vec![];
         for job in book.due().into_values().flatten() {
             if !is_pointless(&job, &results) {
-                let text = "refused".to_owned();
-                let result = fault(&job).map_or(Ok(()), |cause| Err(WriteFailure { text, cause }));
+                let why = "refused".to_owned();
+                let result = fault(&job).map_or(Ok(()), |cause| Err(WriteFailure { why, cause }));
                 made.push(job.clone());
                 results.push((job, result));
             }

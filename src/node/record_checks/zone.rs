@@ -197,7 +197,7 @@ impl Zone {
 
         if entry.failure.is_none() {
             self.losses.insert(entry.target.record.name.clone());
-            self.last_loss.clone_from(&found.text);
+            self.last_loss.clone_from(&found.why);
             // A name that was never granted is no news about the others.
             if entry.checked_at.is_some() && job.reason != Reason::Suspicion {
                 self.suspect(|it| it.failure.is_none());
@@ -236,11 +236,11 @@ impl Zone {
             return Some(Err(format!("{record}: the provider has asked for a pause")));
         }
         if let Some(failure) = self.failure.as_ref().or(entry.failure.as_ref()) {
-            return Some(Err(error_of(record, &failure.text)));
+            return Some(Err(format!("{record}: {}", failure.why)));
         }
         // A round over many records may take long. Until it reaches a record, the others speak for it.
         if entry.request.is_some() && self.losses.len() > 1 {
-            return Some(Err(error_of(record, &self.last_loss)));
+            return Some(Err(format!("{record}: {}", self.last_loss)));
         }
         let must_wait = || self.pace.is_limited() || entry.added_at.elapsed() > CHECK_INTERVAL;
         if entry.checked_at.is_none() && !(must_wait() && self.passed_at.is_some()) {
@@ -257,12 +257,6 @@ impl Zone {
         let mut failures = self.failure.iter().chain(&entry.failure);
         failures.find(|it| it.last_at > it.first_at || entry.target.situation.is_stalled)
     }
-}
-
-/// A failure begins with the record that was checked, which may be that of another service.
-fn error_of(record: &Record, failure: &str) -> String {
-    let why = failure.split_once(": ").map_or(failure, |(_, why)| why);
-    format!("{record}: {why}")
 }
 
 /// Whether so much time has passed since an event, or the event has never happened.

@@ -37,6 +37,8 @@ pub enum RecordReport {
     /// The provider held the decision, and somebody else changed the record.
     Changed(OutsideChange),
     /// What the nameservers answer. Empty if there are none to ask.
+    ///
+    /// From version 3 on also while the provider fails: then empty unless they agree on other values than it last showed.
     Answers(Vec<NameserverLine>),
     /// The fence is this cluster's, with a later epoch than the log knows. The nodes may have returned to an older snapshot.
     FenceAhead(Epoch),
@@ -251,6 +253,7 @@ impl RecordDelivery {
                     self.under_way.clear();
                 }
             }
+            RecordReport::Answers(lines) if !self.is_held() => self.answers.clone_from(lines),
             RecordReport::Answers(lines) => self.take_answers(lines, now),
             RecordReport::FenceAhead(epoch) => self.fence_ahead = Some(*epoch),
             RecordReport::HighTtl(ttl) => self.high_ttl.clone_from(ttl),
@@ -278,6 +281,7 @@ impl RecordDelivery {
             return;
         }
         self.progress = Progress::Held;
+        self.answers.clear();
         if let Some((_, before)) = self.held.replace((epoch, placement.clone())) {
             put_first(&mut self.lingering, before.regions());
         }
@@ -296,7 +300,7 @@ impl RecordDelivery {
     fn take_answers(&mut self, lines: &[NameserverLine], now: LogTime) {
         // A lost packet does not take back what a nameserver has answered.
         let is_contradicted = lines.iter().any(NameserverLine::contradicts);
-        if !self.is_held() || self.progress == Progress::Answered && !is_contradicted {
+        if self.progress == Progress::Answered && !is_contradicted {
             return;
         }
 
@@ -345,6 +349,11 @@ impl RecordDelivery {
     /// Whether the provider was seen to hold the decision in effect, or the record is skipped.
     pub fn is_held(&self) -> bool {
         self.progress >= Progress::Held
+    }
+
+    /// Whether the nameservers have left what the provider last showed, although no write is known to have arrived.
+    pub fn has_moved_unseen(&self) -> bool {
+        !self.is_held() && !self.answers.is_empty()
     }
 
     /// The epoch of the last decision that the provider was seen to hold.

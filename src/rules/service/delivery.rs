@@ -231,8 +231,9 @@ impl ServiceState {
     pub fn is_moving(&self, now: LogTime) -> bool {
         let has_come_to_rest = |record: &RecordDelivery| {
             let answers = record.answers();
-            let lacks_only_silent =
-                !answers.is_empty() && !answers.iter().any(NameserverLine::contradicts);
+            let lacks_only_silent = record.is_held()
+                && !answers.is_empty()
+                && !answers.iter().any(NameserverLine::contradicts);
             record.progress() == Progress::Answered
                 || lacks_only_silent && self.is_late(record, now)
         };

@@ -34,6 +34,8 @@ pub struct Finding {
     pub explained_by: Option<FindingKind>,
     /// Its text says no more than its condition does, such as "at risk".
     pub restates_condition: bool,
+    /// A node cannot write, and all others fail at the same record.
+    pub is_providers_fault: bool,
     /// That of its notice.
     pub(crate) topic: Option<Topic>,
 }
@@ -63,6 +65,7 @@ impl Finding {
             is_planned: false,
             explained_by: None,
             restates_condition: false,
+            is_providers_fault: false,
             topic,
         }
     }

@@ -33,6 +33,7 @@ pub(crate) fn sends_users_to(
         }
         is_placed
             || !has_left_past(service, record, version, now)
+                && !record.has_moved_unseen()
                 && record.regions().any(|its| its == region)
     };
     let by_decisions = match service.delivery().records() {
@@ -58,7 +59,7 @@ fn has_left_past(
     version: Version,
     now: LogTime,
 ) -> bool {
-    let lacks_only_silent = service.is_late(record, now)
+    let lacks_only_silent = (service.is_late(record, now) || record.has_moved_unseen())
         && !record.answers().is_empty()
         && !record.answers().iter().any(NameserverLine::contradicts);
     let is_overwritten = record.is_held() && record.change().is_some();

@@ -139,7 +139,7 @@ impl Impact {
 
     /// When the last wave began.
     pub fn last_failure(&self) -> Moment {
-        let began = self.down_spans().pop().map(|span| span.start);
+        let began = self.wave_before(ENDLESS);
         began.map_or(self.first_failure, |began| self.verdict.moved_to(began))
     }
 

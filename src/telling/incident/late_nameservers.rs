@@ -1,6 +1,8 @@
 //! What users get from nameservers that do not answer the decision in effect.
 
-use quorate_rules::{NameserverLine, Placement, RecordDelivery, ServiceState, TargetName};
+use std::mem::replace;
+
+use quorate_rules::{NameserverLine, Placement, RecordDelivery, ServiceState, Switch, TargetName};
 
 use crate::incident::caches::Caches;
 
@@ -36,7 +38,9 @@ fn are_all_past(service: &ServiceState, target: &TargetName) -> bool {
     {
         return false;
     }
-    let placements = placements_since_publication(service);
+    let placements: Vec<_> = switches_since_publication(service)
+        .map(Switch::placement)
+        .collect();
     let Some(last) = placements.iter().position(|placed| target.is_in(placed)) else {
         return false;
     };
@@ -62,18 +66,12 @@ fn has_placement(
 }
 
 /// The newest first, back to the last one that all nameservers have answered.
-pub(crate) fn placements_since_publication(service: &ServiceState) -> Vec<Placement> {
-    let mut placements = vec![];
-    for switch in service
-        .switches()
+pub(crate) fn switches_since_publication(service: &ServiceState) -> impl Iterator<Item = &Switch> {
+    let mut is_published = false;
+    let switches = service.switches();
+    switches
         .filter(|switch| switch.took_effect().is_some())
-    {
-        placements.push(switch.placement());
-        if switch.answered().is_some() {
-            break;
-        }
-    }
-    placements
+        .take_while(move |switch| !replace(&mut is_published, switch.answered().is_some()))
 }
 
 fn lines(service: &ServiceState) -> impl Iterator<Item = &NameserverLine> {
@@ -81,7 +79,8 @@ fn lines(service: &ServiceState) -> impl Iterator<Item = &NameserverLine> {
     records.flat_map(RecordDelivery::answers)
 }
 
-fn answers(service: &ServiceState, line: &NameserverLine, target: &TargetName) -> bool {
+/// Whether the line has a value of the target.
+pub(crate) fn answers(service: &ServiceState, line: &NameserverLine, target: &TargetName) -> bool {
     let region = service.config().region(&target.region).into_iter();
     let mut values = region.flat_map(|region| region.values.values().flatten());
     values.any(|value| {

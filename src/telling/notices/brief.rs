@@ -9,7 +9,6 @@ use quorate_rules::{
     Brief, GroupKind, NoticeChange, Occasion, Priority, ServiceName, Topic, abbreviate,
 };
 
-use crate::findings::advice::Advice;
 use crate::findings::finding::Finding;
 use crate::findings::kind::FindingKind;
 use crate::findings::topic::TopicMeaning;
@@ -26,6 +25,8 @@ const LINE_LIMIT: usize = 140;
 
 /// What the cluster's own trouble means for users.
 const UNNOTICED: &str = "Users notice nothing of this.";
+
+const NO_WRITER: &str = "No node can write at the provider";
 
 impl ClusterState {
     /// Gives a brief to each change that people get as it is, and to each alarm. `own` is what the leader has found itself.
@@ -112,7 +113,7 @@ impl ClusterState {
         }
 
         let finding = self.finding_behind(first, own)?;
-        if let Some(brief) = self.brief_of_failing_provider(&finding, own) {
+        if let Some(brief) = brief_of_failing_provider(&finding) {
             return Some(brief);
         }
         let subject = Subject::of(prospects.iter().map(|prospect| &prospect.service));
@@ -126,10 +127,8 @@ impl ClusterState {
                 .iter()
                 .all(|it| it.users >= Users::Cached && !it.needs_person());
         let (priority, next_step) = if is_restore {
-            (
-                Priority::Act,
-                "Act now: check the services, and unfreeze.".to_owned(),
-            )
+            let restored = situation.clone().after_restore();
+            (restored.priority, restored.next_step)
         } else if situation.outlook.is_some() && !is_handled {
             (situation.priority, situation.next_step)
         } else if first.is_planned() {
@@ -164,22 +163,6 @@ impl ClusterState {
             Course::Settled.word().clone_into(&mut brief.cause);
         }
         Some(brief)
-    }
-
-    /// Each node has its own finding, and they are one trouble.
-    fn brief_of_failing_provider(&self, finding: &Finding, own: &[Finding]) -> Option<Brief> {
-        let cannot_write = |it: &&Finding| it.command == Some(Advice::CheckProviders);
-        let count = own.iter().filter(cannot_write).count();
-        if !cannot_write(&finding) || count < self.voters().len() {
-            return None;
-        }
-        let lines = [
-            "Quorate cannot move users while that lasts.".to_owned(),
-            format!("Why: {}", finding.cause.as_ref()?),
-            "Check the provider and its key.".to_owned(),
-        ];
-        let title = "No node can write at the provider".to_owned();
-        Some(Brief::new(title, lines, Priority::Later))
     }
 
     /// The finding counts sites, which a reader takes for websites.
@@ -220,7 +203,11 @@ impl ClusterState {
         // What users still suffer has a line of its own.
         let text = text.split("; but ").next().unwrap_or(text);
         let prospects = self.prospects_behind(topics);
+        let began = self.notices.first_brief(first);
         let (title, detail) = match (first.service(), format!("{subject}: {text}")) {
+            _ if began.is_some_and(|began| began.title == NO_WRITER) => {
+                ("The provider takes writes again".to_owned(), None)
+            }
             _ if is_alarm(first) && prospects.iter().any(Prospect::needs_person) => {
                 (title_of_alarm(&prospects), None)
             }
@@ -290,6 +277,20 @@ impl ClusterState {
         };
         !prospects.is_empty() && prospects.iter().all(is_said)
     }
+}
+
+/// Each node has its own finding, and they are one trouble.
+fn brief_of_failing_provider(finding: &Finding) -> Option<Brief> {
+    let cause = finding
+        .cause
+        .as_ref()
+        .filter(|_| finding.is_providers_fault)?;
+    let lines = [
+        "Quorate cannot move users while that lasts.".to_owned(),
+        format!("Why: {cause}"),
+        "Check the provider and its key.".to_owned(),
+    ];
+    Some(Brief::new(NO_WRITER.to_owned(), lines, Priority::Later))
 }
 
 fn is_alarm(topic: &Topic) -> bool {

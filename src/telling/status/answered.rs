@@ -8,6 +8,7 @@ use quorate_rules::{
 };
 
 use crate::incident::exposure::are_answers_known;
+use crate::incident::late_nameservers::{answers, switches_since_publication};
 use crate::state::ClusterState;
 
 impl ClusterState {
@@ -65,23 +66,16 @@ fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
     if service.has_traffic(region) && delivery.records().iter().any(has_arrived) {
         return false;
     }
-    let own = service.config().region(region).into_iter();
-    let values: Vec<_> = own.flat_map(|it| it.values.values().flatten()).collect();
-    let has_region = |line: &NameserverLine| values.iter().any(|value| line.has(value));
-
-    for switch in service.switches().filter(|it| it.took_effect().is_some()) {
-        let evidence = switch.evidence.get();
-        let was_found = switch.cause == Cause::Adopt && evidence.answers.is_empty();
-        let is_published = switch.answered().is_some() || was_found;
-        if evidence.answers.iter().any(has_region) || is_published && switch.placement().has(region)
-        {
-            return false;
-        }
-        if is_published {
-            break;
-        }
-    }
-    true
+    let target = TargetName::region(region);
+    let has_region = |line: &NameserverLine| answers(service, line, &target);
+    !switches_since_publication(service).any(|switch| {
+        let lines = &switch.evidence.get().answers;
+        // A new service begins with what its records have long answered.
+        let is_first =
+            switch.cause == Cause::Adopt && service.switches().all(|it| it.epoch >= switch.epoch);
+        let is_published = switch.answered().is_some() || is_first && lines.is_empty();
+        lines.iter().any(has_region) || is_published && switch.placement().has(region)
+    })
 }
 
 /// The targets of an edit also have what late nameservers answer. While those have another region, the new one may be at none.

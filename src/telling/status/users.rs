@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use quorate_rules::{
-    Opinion, Placement, Region, RegionName, Sabotage, ServiceState, Site, State, Tally, TargetName,
-    Verdict,
+    Opinion, Placement, Region, RegionName, Sabotage, ServiceState, Site, State, Switch, Tally,
+    TargetName, Verdict,
 };
 
 use crate::incident::exposure::{are_answers_known, has_target, sends_users_to};
-use crate::incident::late_nameservers::placements_since_publication;
+use crate::incident::late_nameservers::switches_since_publication;
 use crate::state::ClusterState;
 
 /// What fails for the users of one region.
@@ -109,8 +109,10 @@ impl ClusterState {
         let is_late =
             |target: &TargetName| !service.serves(target) && self.is_answered(service, target);
         let late: Vec<_> = service.targets().filter(is_late).collect();
-        let mut earlier = placements_since_publication(service).into_iter();
-        earlier.rfind(|placement| late.iter().any(|target| target.is_in(placement)))
+        let earlier = switches_since_publication(service).map(Switch::placement);
+        earlier
+            .filter(|placement| late.iter().any(|target| target.is_in(placement)))
+            .last()
     }
 }
 

@@ -187,8 +187,6 @@ fn judge_page(case: &Case<'_>, court: &mut Court) {
             !case.file.asks_nameservers() || case.file.providers.is_empty(),
             "Quorate cannot know what DNS answers",
         );
-        // An adoption goes by the provider's record, which may not be published yet.
-        let can_know = can_know.and(unless(case.is_reborn(), "the service had an earlier life"));
         court.judge("17/page", can_know.map(|()| was_answered), || {
             format!("the page calls {name} active, and no nameserver has answered it")
         });
