@@ -102,17 +102,22 @@ async fn active(
     answer.map(Json)
 }
 
+/// A new CA waits for the servers that may trust only the old one.
+pub(super) fn note_server(cluster: &dyn Cluster, headers: &HeaderMap) {
+    if let Some(holders) = cluster.lease_holders() {
+        let server = headers.get("quorate-server");
+        let server = server.and_then(|name| name.to_str().ok());
+        holders.note(&clip(server.unwrap_or("http"), SERVER_NAME_LIMIT), None);
+    }
+}
+
 async fn lease(
     Shared(cluster): Shared<Arc<dyn Cluster>>,
     Path(names): Names,
     headers: HeaderMap,
 ) -> Result<Response, Refusal> {
     let began = Instant::now();
-    if let Some(holders) = cluster.lease_holders() {
-        let server = headers.get("quorate-server");
-        let server = server.and_then(|name| name.to_str().ok());
-        holders.note(&clip(server.unwrap_or("http"), SERVER_NAME_LIMIT), None);
-    }
+    note_server(&*cluster, &headers);
     let reading = confirm_lease(&*cluster, &names, LeaseKind::Jobs, None).await?;
     let epoch = match reading.epoch {
         Ok(epoch) => epoch,

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 
+use crate::forwarding::Forwarders;
 use crate::lease_holders::LeaseHolders;
 use crate::reads::{compute, survey};
 use crate::standing::Standing;
@@ -315,6 +316,15 @@ pub trait Diagnostics: Send + Sync {
     /// Who has asked this node for a lease.
     fn lease_holders(&self) -> Option<&LeaseHolders> {
         None
+    }
+
+    /// The web servers that ask this node where their visitors belong.
+    fn forwarders(&self) -> Option<&Forwarders> {
+        None
+    }
+
+    fn has_forwarders(&self) -> bool {
+        self.forwarders().is_some_and(Forwarders::exist)
     }
 }
 

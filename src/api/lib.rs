@@ -14,6 +14,7 @@ pub mod cluster;
 pub mod connections;
 mod convert;
 pub mod findings;
+pub mod forwarding;
 pub mod grpc;
 mod host;
 pub mod http;

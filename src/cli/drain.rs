@@ -1,7 +1,7 @@
 //! What `region` and `server` share: the plan of a drain, its progress, its result and its end.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
@@ -13,6 +13,9 @@ use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::{Screen, count_services, ms, printable, some_of};
 use quorate_proto::v1::{self, Consistency, DrainStatus, DrainedService};
 use quorate_rules::millis;
+
+/// A quick provider can publish a drain before the nodes have seen the web servers forward.
+const FORWARDING_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 #[group(skip)]
@@ -26,6 +29,9 @@ pub struct Options {
     /// Only show the plan
     #[arg(long)]
     dry_run: bool,
+    /// Wait until the application there has no visitors: they are forwarded, or DNS caches have followed
+    #[arg(long, conflicts_with = "dry_run")]
+    until_idle: bool,
     /// How long to follow the progress. The drain goes on without this command
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
     wait: Duration,
@@ -200,9 +206,9 @@ pub async fn run(
         );
     }
 
-    let drain = follow(&target, plan.len(), options.wait, session, screen).await?;
+    let drain = follow(&target, plan.len(), &options, session, screen).await?;
     let text = describe(&target, &drain);
-    let exit = if drain.remaining.is_empty() {
+    let exit = if drain.is_idle || !options.until_idle && staying(&drain).is_empty() {
         Exit::Done
     } else {
         Exit::TrafficStays
@@ -218,22 +224,36 @@ pub async fn run(
     Ok(exit)
 }
 
-/// Waits until every service has left that can, or for `limit`.
+/// The services whose visitors may still reach the application there.
+fn staying(drain: &v1::Drain) -> Vec<DrainedService> {
+    let remaining = drain.remaining.iter();
+    let staying = remaining.filter(|each| !drain.forwarded.contains(&each.service));
+    staying.cloned().collect()
+}
+
+/// Waits until every service has left that can, or for the time of `--wait`.
 async fn follow(
     target: &Target,
     planned: usize,
-    limit: Duration,
+    options: &Options,
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<v1::Drain, Failure> {
     let (noun, name) = target.words();
     let ask = async || Ok(target.read_standing(session).await?.drain);
+    let began = Instant::now();
     let describe = |drain: &Option<v1::Drain>| {
-        let remaining = &drain.as_ref()?.remaining;
-        let goes_on = remaining
-            .iter()
-            .any(|service| service.status() != DrainStatus::Held);
-        goes_on.then(|| describe_progress(planned, remaining))
+        let drain = drain.as_ref()?;
+        let staying = staying(drain);
+        if !staying.is_empty() {
+            let goes_on = staying
+                .iter()
+                .any(|service| service.status() != DrainStatus::Held);
+            return goes_on.then(|| describe_progress(planned, &staying));
+        }
+        let awaits_forwarding = drain.may_forward && began.elapsed() < FORWARDING_TIME;
+        (!drain.is_idle && (options.until_idle || awaits_forwarding))
+            .then(|| "all have left, and resolvers may still send visitors".to_owned())
     };
     let unknown = |why: &str| {
         Failure::new(
@@ -242,7 +262,7 @@ async fn follow(
         )
         .hint(format!("follow it with `quoratectl {noun} list`"))
     };
-    progress::follow(limit, screen, ask, describe, unknown)
+    progress::follow(options.wait, screen, ask, describe, unknown)
         .await?
         .ok_or_else(|| {
             Failure::new(
@@ -321,7 +341,29 @@ fn round_up(time_ms: u64) -> u64 {
 
 fn describe(target: &Target, drain: &v1::Drain) -> String {
     let (noun, name) = target.words();
-    let mut text = match drain.remaining.len() {
+    let staying = staying(drain);
+    let left = drain
+        .cached_for_ms
+        .map(round_up)
+        .map(ms)
+        .unwrap_or_default();
+    let mut text = match staying.len() {
+        0 if !drain.forwarded.is_empty() => {
+            let visitors = if drain.is_idle {
+                "its application has no visitors, because its web servers forward them".to_owned()
+            } else {
+                format!(
+                    "its web servers forward only {}, and other visitors STILL reach its application",
+                    some_of(&drain.forwarded)
+                )
+            };
+            let until = if drain.remaining.is_empty() {
+                format!("for another {left}")
+            } else {
+                format!("until `quoratectl {noun} list` says that resolvers have followed")
+            };
+            format!("{name} is drained: {visitors}\nkeep the web servers running {until}\n")
+        }
         0 if drain.ttl == 0 => format!("{name} is drained: all services have left\n"),
         0 => format!(
             "{name} is drained: all services have left, and resolvers {}\n",
@@ -331,10 +373,10 @@ fn describe(target: &Target, drain: &v1::Drain) -> String {
                 None => format!("follow within {} s of that", drain.ttl),
             }
         ),
-        left => format!(
+        count => format!(
             "{name} STILL HAS THE TRAFFIC of {}; the cluster keeps trying\n{}",
-            count_services(left),
-            describe_services(target, &drain.remaining)
+            count_services(count),
+            describe_services(target, &staying)
         ),
     };
     if !drain.unverified.is_empty() {

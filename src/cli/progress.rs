@@ -8,6 +8,7 @@ use quorate_client::failure::{Exit, Failure};
 use quorate_client::output::Screen;
 use quorate_rules::human_duration;
 
+const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Asks until `describe` has no more progress to tell, or for `limit`. Returns the last answer.
@@ -43,6 +44,6 @@ pub async fn follow<T>(
             ))?;
             said = line;
         }
-        sleep(POLL_INTERVAL).await;
+        sleep((began.elapsed() / 4).clamp(FIRST_INTERVAL, POLL_INTERVAL)).await;
     }
 }

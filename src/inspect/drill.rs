@@ -44,7 +44,7 @@ pub struct DrillFinding {
 }
 
 impl DrillFinding {
-    pub(super) fn of_cluster(finding: Finding) -> Self {
+    pub fn of_cluster(finding: Finding) -> Self {
         let stops = finding.outcome == RuleOutcome::Fail;
         Self {
             finding,
@@ -66,7 +66,8 @@ impl DrillFinding {
     }
 
     /// Reports the finding without letting it fail the drill.
-    fn informational(self) -> Self {
+    #[must_use]
+    pub fn informational(self) -> Self {
         Self {
             stops: false,
             ..self

@@ -131,11 +131,11 @@ pub(super) async fn converge(
     let mut file = ClusterFile::load(&arguments.file)?;
     let (cluster, nodes, hosts) = look(&file, arguments, rolling, screen).await?;
     let (servers, absent_servers) = servers::connect(&file, screen).await?;
-    let has_jobs = !file.jobs.is_empty();
-    let lists = [("jobs", &file.jobs), ("watchdogs", &file.watchdogs)].into_iter();
+    let has_jobs = file.opens_http_port();
+    let lists = file.servers().into_iter();
     rolling.inventory.servers = lists
         .filter(|(_, list)| !list.is_empty())
-        .map(|(key, list)| (key.to_owned(), list.clone()))
+        .map(|(duty, list)| (duty.key().to_owned(), list.to_vec()))
         .collect();
     let urls = file.machines.iter().zip(&nodes);
     let urls = urls

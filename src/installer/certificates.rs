@@ -10,7 +10,7 @@ use super::host::Host;
 use super::inventory::Inventory;
 use super::keyring::Keyring;
 use super::rolling::Turn;
-use super::servers::{Access, Server};
+use super::servers::{Access, Duty, Server};
 use quorate_base::tls::pki::{Authority, Issued};
 use quorate_client::context::Context;
 use quorate_client::failure::{Exit, Failure};
@@ -107,7 +107,7 @@ pub(super) async fn rescue(
 pub(super) struct Holders<'a> {
     pub turns: &'a [Turn],
     pub servers: &'a [Server],
-    /// `None` without `jobs`.
+    /// `None` without `jobs` and `forwarding`.
     pub access: Option<Access>,
 }
 
@@ -146,7 +146,7 @@ impl<'a> Holders<'a> {
         }
         for server in self.servers {
             let keyring = server.keyring(authority.as_ref()).await?;
-            if keyring.is_foreign(&trusted) && !(may_overwrite && server.runs_jobs) {
+            if keyring.is_foreign(&trusted) && !(may_overwrite && server.duty != Duty::Watchdog) {
                 let why = format!(
                     "nothing was changed: {} is that of another cluster",
                     server.directory()
@@ -160,6 +160,9 @@ impl<'a> Holders<'a> {
             if let Some(access) = &self.access {
                 let outdated = server.outdated_files(access).await?;
                 diff.extend(outdated.iter().map(|(path, _)| format!("~ {path}")));
+            }
+            if server.duty == Duty::Forwarding && !diff.is_empty() {
+                diff.push("a running nginx or HAProxy that uses them is reloaded".to_owned());
             }
             let machine = server.host.destination.clone();
             deliveries.push(Delivery { machine, diff });

@@ -7,6 +7,7 @@ use toml::Value;
 use super::inventory::Node;
 use super::offline_check;
 use super::programs::Source;
+use super::servers::Duty;
 use super::settings::{Key, Settings};
 use super::ssh::check_destination;
 use super::wanted::{Scope, Wanted};
@@ -33,6 +34,8 @@ pub struct ClusterFile {
     pub jobs: Vec<String>,
     /// Those that run a watchdog.
     pub watchdogs: Vec<String>,
+    /// The web servers that forward their visitors.
+    pub forwarding: Vec<String>,
 }
 
 pub struct Machine {
@@ -50,13 +53,14 @@ impl ClusterFile {
     ///
     /// # Cluster file: Keys
     ///
-    /// Write `name`, `version`, `programs`, `jobs` and `watchdogs` above the first table.
+    /// Write `name`, `version`, `programs` and the lists of servers above the first table.
     ///
     /// | key | default | meaning |
     /// |---|---|---|
     /// | `name` | required | the cluster's name. It must be the cluster of your [context file](#the-context-file) |
     /// | `version` or `programs` | nodes keep their programs | the [programs](#programs) of the nodes |
     /// | `jobs`, `watchdogs` | none | lists of [servers with leases](#servers-with-leases), as ssh takes them |
+    /// | `forwarding` | none | the web servers that [forward their visitors](forwarding.md), likewise |
     /// | `[machine.SITE]` | 3 to 9 are required | one node, at the site SITE |
     /// | `machine.SITE.ssh` | required | the machine, as ssh takes it: `root@HOST`, a name from `~/.ssh/config`, or `ssh://USER@HOST:PORT` |
     /// | `machine.SITE.address` | ssh's host, port 7700 | `HOST[:PORT]` where the others reach the node. To change it, [replace the node](care.md#replace-a-node) |
@@ -91,6 +95,19 @@ impl ClusterFile {
         Self::read(text, directory, Scope::Whole)
     }
 
+    pub(super) fn servers(&self) -> [(Duty, &[String]); 3] {
+        [
+            (Duty::Jobs, &self.jobs),
+            (Duty::Watchdog, &self.watchdogs),
+            (Duty::Forwarding, &self.forwarding),
+        ]
+    }
+
+    /// Whether other machines ask the nodes over HTTPS.
+    pub(super) fn opens_http_port(&self) -> bool {
+        !self.jobs.is_empty() || !self.forwarding.is_empty()
+    }
+
     /// Where its secrets are on this computer.
     pub(super) fn secret_files(&self) -> Vec<PathBuf> {
         let machines = self.machines.iter();
@@ -102,13 +119,13 @@ impl ClusterFile {
     fn read(text: &str, directory: &Path, scope: Scope) -> Result<Self, Problems> {
         let document = Document::parse(text, Some("provider"))?;
         let all = Settings::parse(text)?;
-        let (name, mut machines, [jobs, watchdogs]) = document.read(|file| {
+        let (name, mut machines, [jobs, watchdogs, forwarding]) = document.read(|file| {
             let name = file.need("name").and_then(|value| value.parse());
             let programs = common_keys(file, directory, scope);
             let machines = file.need("machine").and_then(|value| {
                 value.table(|table| machines(table, programs.as_ref(), directory, scope))
             });
-            let servers = ["jobs", "watchdogs"].map(|key| servers(file, key));
+            let servers = ["jobs", "watchdogs", "forwarding"].map(|key| servers(file, key));
             (name, machines.unwrap_or_default(), servers)
         });
 
@@ -133,7 +150,7 @@ impl ClusterFile {
             if scope == Scope::Offline {
                 found.extend(offline_check::problems_of_settings(
                     machine,
-                    !jobs.is_empty(),
+                    !jobs.is_empty() || !forwarding.is_empty(),
                 ));
             }
             for mut problem in found {
@@ -160,6 +177,7 @@ impl ClusterFile {
             machines,
             jobs,
             watchdogs,
+            forwarding,
         }))
     }
 }

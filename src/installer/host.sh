@@ -97,6 +97,28 @@ prepare_jobs() {
     chgrp www-data "$1/token" 2> /dev/null || true
 }
 
+# prepare_forwarding DIRECTORY: only root reads the token. The workers of nginx write in `state`.
+prepare_forwarding() {
+    [ -d "$1" ] || install -d -m 755 "$1"
+    [ -e "$1/token" ] || install -m 600 /dev/null "$1/token"
+    [ ! -e "$1/state" ] || return 0
+    install -d -m 755 /var/lib/quorate-forwarding
+    worker=$(sed -n 's/^[[:space:]]*user[[:space:]]\{1,\}\([^[:space:];]*\).*/\1/p' /etc/nginx/nginx.conf 2> /dev/null || true)
+    chown "${worker:-www-data}" /var/lib/quorate-forwarding 2> /dev/null || true
+    ln -sfn /var/lib/quorate-forwarding "$1/state"
+}
+
+# reload_web_servers DIRECTORY: those that run, and whose configuration names the directory.
+reload_web_servers() {
+    [ -e "$1/nodes" ] || return 0
+    if grep -Rqs -F "$1" /etc/nginx && systemctl is-active nginx > /dev/null; then
+        nginx -t -q
+        systemctl reload nginx
+    fi
+    # HAProxy's unit checks the configuration itself.
+    if grep -Rqs -F "$1" /etc/haproxy && systemctl is-active haproxy > /dev/null; then systemctl reload haproxy; fi
+}
+
 # unreached CA URL…: prints the nodes that do not answer this machine.
 unreached() {
     ca=$1

@@ -45,7 +45,7 @@ pub(super) struct Inventory {
     /// The cluster file that was applied last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_file: Option<PathBuf>,
-    /// Its lists `jobs` and `watchdogs`, which no node knows.
+    /// Its lists of servers, which no node knows.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub servers: BTreeMap<String, Vec<String>>,
     /// The highest id of the nodes that a restore has left behind.

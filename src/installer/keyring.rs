@@ -2,7 +2,9 @@
 
 use std::time::SystemTime;
 
+use super::forwarding;
 use super::host::Host;
+use super::servers::reload_web_servers;
 use quorate_base::tls::pki::{Authority, Issued};
 use quorate_base::tls::{Identity, Role, pem};
 use quorate_client::failure::Failure;
@@ -11,6 +13,7 @@ use quorate_config as config;
 pub(super) struct Keyring<'h> {
     pub host: &'h Host,
     is_node: bool,
+    is_of_web_server: bool,
     ca_path: String,
     /// PEM.
     ca: String,
@@ -38,6 +41,7 @@ impl<'h> Keyring<'h> {
         Ok(Self {
             host,
             is_node: true,
+            is_of_web_server: false,
             ca: host.read(&ca_path).await?,
             ca_path,
             own: vec![Own {
@@ -84,6 +88,7 @@ impl<'h> Keyring<'h> {
         Ok(Self {
             host,
             is_node: false,
+            is_of_web_server: directory == forwarding::DIRECTORY,
             ca: host.read(&ca_path).await?,
             ca_path,
             own,
@@ -162,6 +167,9 @@ impl<'h> Keyring<'h> {
 
     /// Watchdogs and jobs notice new files by themselves, and a stopped node reads them at its start.
     async fn reload(&self) -> Result<(), Failure> {
+        if self.is_of_web_server {
+            return reload_web_servers(self.host).await;
+        }
         if self.is_node && self.host.step(&["is_alive"]).await.is_ok() {
             self.host.step(&["reload"]).await?;
         }

@@ -16,6 +16,7 @@ mod destroy;
 mod download;
 mod export;
 mod file;
+pub mod forwarding;
 mod full_stop;
 mod host;
 mod http_port;

@@ -171,7 +171,7 @@ async fn begin(
     for state in all_states {
         refuse_strays(state, &reached, &nodes).await?;
     }
-    let has_jobs = !file.jobs.is_empty();
+    let has_jobs = file.opens_http_port();
     let all = file.machines.into_iter().zip(nodes).zip(hosts);
     let all = all
         .map(|((machine, node), host)| (machine, node, host))

@@ -41,9 +41,9 @@ pub(super) fn follow_replacement(
             path.display()
         )),
     }
-    if settings.has(&["jobs"]) && old.address != new.address {
+    if (settings.has(&["jobs"]) || settings.has(&["forwarding"])) && old.address != new.address {
         screen.warn(
-            "run `quoratectl cluster apply`, so that the servers under `jobs` ask the new node too"
+            "run `quoratectl cluster apply`, so that the servers under `jobs` and `forwarding` ask the new node too"
                 .to_owned(),
         );
     }

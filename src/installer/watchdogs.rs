@@ -3,7 +3,7 @@
 use super::host::Host;
 use super::last_release;
 use super::programs::{Catalog, Programs, Source};
-use super::servers::Server;
+use super::servers::{Duty, Server};
 use quorate_client::failure::Failure;
 use quorate_client::output::Screen;
 
@@ -31,7 +31,10 @@ impl Watchdogs {
         screen: &mut Screen<'_>,
     ) -> Result<Self, Failure> {
         let (mut outdated, mut covered) = (vec![], 0);
-        for server in servers.iter().filter(|server| !server.runs_jobs) {
+        for server in servers
+            .iter()
+            .filter(|server| server.duty == Duty::Watchdog)
+        {
             let printed = server.host.text(&["watchdog_releases"]).await?;
             let mut releases = printed.lines();
             let Some(release) = releases.find(|release| last_release::is_too_old(release)) else {

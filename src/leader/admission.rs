@@ -28,6 +28,7 @@ impl Admission {
             action,
             Action::Delivery { .. }
                 | Action::TtlFound { .. }
+                | Action::Forwarded { .. }
                 | Action::WriteUnanswered { .. }
                 | Action::WriteArrived { .. }
                 | Action::Stalled { .. }

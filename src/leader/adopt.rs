@@ -178,16 +178,16 @@ impl<L: Log> Leader<L> {
             );
             self.report_drift(&service, Drift::Behind(behind), &answers)
                 .await?;
-        } else if let Some(late) = Box::pin(self.unpublished(&service, &readings)).await {
-            let late: Vec<_> = late
+        } else if let Some(unpublished) = Box::pin(self.unpublished(&service, &readings)).await {
+            let older: Vec<_> = unpublished
                 .iter()
                 .map(|(record, it)| (*record, Some(it)))
                 .collect();
             let behind = format!(
                 "the provider holds {to}, but has not published it: {}",
-                describe_answers(&late)
+                describe_answers(&older)
             );
-            self.report_drift(&service, Drift::Behind(behind), &late)
+            self.report_drift(&service, Drift::Behind(behind), &older)
                 .await?;
         } else {
             self.report_drift(&service, Drift::None, &[]).await?;

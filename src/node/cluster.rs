@@ -16,6 +16,7 @@ use quorate_api::cluster::{
     Archive, ClusterError, Consistency, Diagnostics, Inspector, Membership, Proposer,
     ProviderCatalog, StateReader, VersionChange,
 };
+use quorate_api::forwarding::Forwarders;
 use quorate_api::lease_holders::LeaseHolders;
 use quorate_api::standing::Standing;
 use quorate_base::runtime::WallClock;
@@ -385,6 +386,10 @@ impl Diagnostics for Node {
 
     fn lease_holders(&self) -> Option<&LeaseHolders> {
         Some(&self.lease_holders)
+    }
+
+    fn forwarders(&self) -> Option<&Forwarders> {
+        Some(&self.forwarders)
     }
 }
 

@@ -76,7 +76,8 @@ impl HttpPort {
         let routes = Routes {
             answers: Arc::new(NodeAnswers::new(node.clone(), counters)),
             page: page::routes(node.clone(), protection.page.subscribe()),
-            for_programs: activity::router(node),
+            for_programs: activity::router(node.clone())
+                .merge(quorate_api::forwarding::router(node)),
         };
         tokio::select! {
             () = http::serve(listener, limit, routes, protection.security.subscribe(), stop) => {}

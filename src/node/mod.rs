@@ -17,6 +17,7 @@ mod defaults;
 mod disk;
 mod dns_watch;
 mod following;
+mod forwarding;
 mod guards;
 mod handover;
 mod http_port;
@@ -66,6 +67,7 @@ use self::{
     supersession::SupersessionCheck,
 };
 use quorate_api::connections::Limits;
+use quorate_api::forwarding::Forwarders;
 use quorate_api::lease_holders::LeaseHolders;
 use quorate_api::{grpc, http, public};
 use quorate_aws as aws;
@@ -162,6 +164,7 @@ pub struct Node {
     /// For the operations that peers ask for.
     this: Weak<Self>,
     lease_holders: LeaseHolders,
+    forwarders: Forwarders,
     inspect_context: inspect::InspectContext,
     inspections: Semaphore,
     previews: Semaphore,
@@ -368,6 +371,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         page_url: config.node.page_url.clone(),
         this: this.clone(),
         lease_holders: LeaseHolders::default(),
+        forwarders: Forwarders::default(),
         inspect_context: inspect::InspectContext {
             node: config.node.id,
             bursts: inspect::Bursts::default(),
@@ -430,6 +434,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     tasks.spawn(node.clone().check_actions(deps.reloads.clone()));
     tasks.spawn(node.clone().watch_dns(config.probes.clone()));
     tasks.spawn(node.clone().watch_links());
+    tasks.spawn(node.clone().watch_forwarding());
     tasks.spawn(node.clone().watch_own_disk());
     tasks.spawn(node.clone().watch_own_clock());
     tasks.spawn(reload::replace_secrets(

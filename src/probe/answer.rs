@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rustls_pki_types::CertificateDer;
 
+use crate::forwarding::ForwardingMarks;
 use crate::page::Page;
 use quorate_rules::{WarningKind, Warnings, clip};
 
@@ -98,6 +99,8 @@ pub enum Failure {
     JsonLimit { pointer: String, comparison: String },
     #[error("answers for region {0} (wrong backend)")]
     WrongRegion(String),
+    #[error("the answer was forwarded from another server")]
+    Forwarded,
     #[error("the answer ({} bytes) does not contain the expected text", .0)]
     TcpAnswer(usize),
     #[error("DNS: {0}")]
@@ -152,6 +155,7 @@ struct Counters {
     received: AtomicUsize,
     address: OnceLock<IpAddr>,
     certificate: OnceLock<CertificateDer<'static>>,
+    marks: OnceLock<ForwardingMarks>,
     warnings: Mutex<Warnings>,
 }
 
@@ -189,6 +193,14 @@ impl Progress {
 
     pub fn certificate(&self) -> Option<&CertificateDer<'static>> {
         self.0.certificate.get()
+    }
+
+    pub fn note_marks(&self, marks: ForwardingMarks) {
+        self.0.marks.get_or_init(|| marks);
+    }
+
+    pub fn marks(&self) -> Option<&ForwardingMarks> {
+        self.0.marks.get()
     }
 
     pub fn warn(&self, kind: WarningKind, text: String) {

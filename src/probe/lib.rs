@@ -20,6 +20,7 @@ mod deploy;
 mod dns;
 mod dynamodb;
 mod flights;
+mod forwarding;
 mod grpc;
 mod http;
 #[cfg(feature = "testing")]
@@ -53,6 +54,7 @@ use quorate_rules::{Catalogue, EndpointId, NodeId};
 pub use self::check::{probe_once, read_json, read_number};
 pub use self::client::Client;
 pub use self::controls::Control;
+pub use self::forwarding::ForwardingMarks;
 pub use self::page::Page;
 pub use self::report_tracker::{ENDED_LIMIT, RECENT_CHECKS, RecentCheck, ReportTracker};
 pub use self::visit::{Certificate, Reach, Visit};

@@ -11,6 +11,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use crate::answer::{Answer, Failure, Progress, Stage};
 use crate::check::ask;
 use crate::client::Client;
+use crate::forwarding::ForwardingMarks;
 use crate::http::{KeptRequest, ParseJson};
 use crate::page::Page;
 use crate::route;
@@ -39,6 +40,8 @@ pub struct Visit {
     pub certificate: Option<Certificate>,
     /// What shows that a cache has answered.
     pub cache_warning: Option<String>,
+    /// `None` without an answer in HTTP.
+    pub marks: Option<ForwardingMarks>,
 }
 
 /// Its times are since 1970.
@@ -80,6 +83,7 @@ impl Client {
                 _ => None,
             },
             page: answer.page,
+            marks: progress.marks().cloned(),
             certificate: certificate.and_then(|(der, tls)| read(der, &tls.server_name)),
             cache_warning: progress.take_warnings().remove(&WarningKind::Cache),
         }

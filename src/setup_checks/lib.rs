@@ -8,6 +8,7 @@
 //! | `standby` | Does each address of each standby serve each name, now and next week? |
 //! | `probes` | Would the probes see this region fail, and only this one? |
 //! | `expiry` | Will the provider's credentials still work next week? |
+//! | `forwarding` | Do the web servers forward their visitors? That is optional, and no part of the hourly round |
 //!
 //! A node checks its right to write in `node/record_checks`, and its channels in `node/sending.rs`. Only the leader makes the check
 //! `write`, in `leader/scratch_edits.rs`.
@@ -16,6 +17,7 @@ mod cache;
 mod delegation;
 mod dns;
 mod expiry;
+mod forwarding;
 mod obstacles;
 pub mod probes;
 mod records;
@@ -33,8 +35,10 @@ use tokio::time::{Instant, timeout};
 
 use self::cache::Cache;
 pub use self::dns::{NoDns, PublicDns};
+pub use self::forwarding::{Hop, HopResult};
 pub use self::obstacles::Obstacle;
 use self::site::Sites;
+pub use self::standby::visitors_alias;
 use quorate_base::dns::nameservers::delegation::ZoneCopy;
 use quorate_probe::Client;
 use quorate_providers::inspect::Inspectors;

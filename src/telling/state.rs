@@ -62,7 +62,7 @@ impl ClusterState {
             rules.apply_and_report(position, command, &mut |rules, milestone| match milestone {
                 Milestone::Applied { stamp, standstill } => {
                     own_response = apply_to_notices(notices, rules, stamp, action)
-                        .or_else(|| incidents.apply(action));
+                        .or_else(|| incidents.apply(rules, action));
                     incidents.follow_entry(rules, action, standstill);
                 }
                 Milestone::Counted(name) => {

@@ -29,6 +29,7 @@ mod process;
 mod replay;
 mod slow;
 mod table;
+mod wait;
 mod wear;
 mod wide;
 mod year;
@@ -42,9 +43,10 @@ use table::Table;
 type Part = fn(&mut Table, u32);
 
 /// `tests/run.sh` reads this list.
-const PARTS: [(&str, Part); 16] = [
+const PARTS: [(&str, Part); 17] = [
     ("busy", busy::measure),
     ("outages", outages::measure),
+    ("wait", wait::measure),
     ("last_release", last_release::measure),
     ("grey", grey::measure),
     ("active", active::measure),

@@ -21,6 +21,7 @@ mod elections;
 mod evidence;
 mod failover;
 mod floods;
+mod forwarding;
 mod full_disk;
 mod half_broken;
 mod handover;

@@ -18,6 +18,7 @@ pub mod fake_http;
 pub mod fake_ovh;
 pub mod fake_route53;
 pub mod fault_proxy;
+pub mod forwarding;
 pub mod hold_proxy;
 pub mod link;
 pub mod locks;

@@ -57,6 +57,11 @@ fn start(dir: &Path, program: &str, arguments: &[&str], port: u16) -> Daemon {
 /// Writes `root.crt`, and for each name `NAME.crt` and `NAME.key`, valid for `app.example.com` and `localhost` for so many days.
 /// An intermediate authority issues them, and follows them in their files.
 pub fn write_chain(dir: &Path, leaves: &[(&str, i64)]) {
+    write_chain_for(dir, &["app.example.com", "localhost"], leaves);
+}
+
+/// The same for other host names.
+pub fn write_chain_for(dir: &Path, hosts: &[&str], leaves: &[(&str, i64)]) {
     let authority = |name: &str| {
         let mut params = CertificateParams::new(vec![]).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -69,7 +74,7 @@ pub fn write_chain(dir: &Path, leaves: &[(&str, i64)]) {
     fs::write(dir.join("root.crt"), root.pem()).unwrap();
 
     for (name, days) in leaves {
-        let names = ["app.example.com", "localhost"].map(str::to_owned);
+        let names = Vec::from_iter(hosts.iter().map(ToString::to_string));
         let mut params = CertificateParams::new(names).unwrap();
         params.not_after =
             OffsetDateTime::now_utc() + time::Duration::days(*days) + Duration::from_hours(1);

@@ -3,6 +3,7 @@
 use super::world::Steps;
 use crate::common::databases::Kind;
 use crate::common::dns_server::available;
+use crate::common::forwarding::are_programs_there;
 use crate::common::{conda, python};
 
 #[test]
@@ -41,6 +42,16 @@ fn thirteen_names_are_merged_and_deployed_without_a_page() {
         return;
     };
     steps.scenario("many_names.sh");
+    steps.run();
+}
+
+#[test]
+#[ignore = "tier: changed"]
+fn nginx_forwards_with_the_files_of_cluster_apply() {
+    let Some(mut steps) = Steps::new().filter(|_| are_programs_there()) else {
+        return;
+    };
+    steps.scenario("forwarding.sh");
     steps.run();
 }
 

@@ -130,6 +130,11 @@ impl Facts {
                         .to_string(),
                 )
             }
+            ServiceFact::Forwarded => {
+                let from = world.forwarding(app).from;
+                let file = &world.deployments[&app].file;
+                Some(list((!from.is_empty()).then(|| file.describe(from))))
+            }
             ServiceFact::Causes => switches.map(|all| list(all.map(|switch| &switch.cause))),
             ServiceFact::Decisions => switches.map(|all| list(all.map(|switch| &switch.to))),
             ServiceFact::Status(path) => field(&service.map(|service| &service.verdict), path)?,

@@ -73,6 +73,11 @@ return [
         'endpoint' => env('QUORATE_DYNAMODB_ENDPOINT', env('DYNAMODB_ENDPOINT')),
     ],
 
+    'forwarding' => [
+        // Where nginx notes the other regions, which may forward visitors to this one. Empty: the package believes none of them.
+        'directory' => env('QUORATE_FORWARDING_DIRECTORY', '/etc/quorate-forwarding'),
+    ],
+
     // Jobs that run in the active region only: `->onlyInActiveRegion()` in the schedule, RunInActiveRegion for queues.
     'jobs' => [
         // Where `quoratectl cluster apply` keeps the nodes' addresses, token and authority. It counts unless you set one of those below.

@@ -10,6 +10,7 @@ use Illuminate\Console\Events\CommandFinished;
 use Illuminate\Console\Scheduling\Event;
 use Illuminate\Contracts\Config\Repository;
 use Illuminate\Contracts\Container\Container;
+use Illuminate\Contracts\Http\Kernel;
 use Illuminate\Foundation\Http\Events\RequestHandled;
 use Illuminate\Foundation\Http\Middleware\PreventRequestsDuringMaintenance;
 use Illuminate\Queue\Events\JobProcessing;
@@ -24,6 +25,8 @@ use Quorate\Laravel\Aws\Sections;
 use Quorate\Laravel\Console\DeployNotices;
 use Quorate\Laravel\Console\DoctorCommand;
 use Quorate\Laravel\Console\ServiceCommand;
+use Quorate\Laravel\Forwarding\Peers;
+use Quorate\Laravel\Forwarding\RestoreVisitor;
 use Quorate\Laravel\Health\CheckList;
 use Quorate\Laravel\Health\DynamoDbCheck;
 use Quorate\Laravel\Health\Health;
@@ -68,6 +71,7 @@ final class QuorateServiceProvider extends ServiceProvider
         $this->registerHealth();
         $this->registerJobs();
         $this->registerSchedule();
+        $this->registerForwarding();
     }
 
     public function boot(): void
@@ -192,6 +196,22 @@ final class QuorateServiceProvider extends ServiceProvider
                 app(GapReview::class)->run();
                 app(Marks::class)->tryCacheAgain();
             }
+        });
+    }
+
+    private function registerForwarding(): void
+    {
+        $this->app->bind(Peers::class, static fn (Container $app): Peers => new Peers(
+            (string) $app->make('config')->get('quorate.forwarding.directory'),
+            $app->make(Region::class)->name,
+        ));
+        // Since Laravel 11, the application replaces the whole list when the kernel is resolved.
+        $this->app->booted(function (): void {
+            $this->callAfterResolving(Kernel::class, static function (object $kernel): void {
+                if (method_exists($kernel, 'pushMiddleware')) {
+                    $kernel->pushMiddleware(RestoreVisitor::class);
+                }
+            });
         });
     }
 

@@ -3,6 +3,8 @@
 pub mod consequences;
 pub mod steps;
 
+use std::time::Duration;
+
 use quorate_proto::v1;
 use quorate_rules::{
     Epoch, Holder, LagBound, LogTime, NodeId, Opinion, Outcome, Phase, Region, RegionEvidence,
@@ -446,16 +448,28 @@ pub fn add_late_writes(
     let (Some(lost), true) = (lost, state.risks_late_writes(service, to)) else {
         return;
     };
-    let bound = switch.and_then(|switch| state.time_to_leave(service, switch));
-    let when = match bound {
+    let leaving = switch.and_then(|switch| state.time_to_leave(service, switch));
+    let forwarded = switch.map_or(Duration::ZERO, |switch| {
+        state.time_forwarded(service, switch)
+    });
+    let when = match leaving {
         Some(time) => format!("within {} after the decision", human_duration(time)),
         None => "after the decision".to_owned(),
     };
+    let exception = if forwarded.is_zero() {
+        String::new()
+    } else {
+        let time = human_duration(forwarded);
+        format!(", except for the {time} in which it was seen to forward its visitors")
+    };
+    let bound = leaving.map(|time| time.saturating_sub(forwarded));
     // A database's greater bound may stand in for the table's estimate.
     lost.estimate = lost.bound_ms.is_some();
     lost.late = Some(v1::LateWrites {
         bound_ms: bound.map(ms),
-        detail: format!("those that the old region accepts {when}, until DNS and caches follow"),
+        detail: format!(
+            "those that the old region accepts {when}, until DNS and caches follow{exception}"
+        ),
     });
 }
 

@@ -430,7 +430,9 @@ impl AdminService for Admin {
         request: Request<v1::ListRegionsRequest>,
     ) -> Reply<v1::ListRegionsResponse> {
         let consistency = parse::consistency(request.into_inner().consistency);
-        let (regions, read) = self.cluster.read_all(consistency, drains::regions).await?;
+        let may_forward = self.cluster.has_forwarders();
+        let list = move |state: &ClusterState| drains::regions(state, may_forward);
+        let (regions, read) = self.cluster.read_all(consistency, list).await?;
         Ok(Response::new(v1::ListRegionsResponse {
             regions,
             read: Some(read),
@@ -482,7 +484,9 @@ impl AdminService for Admin {
         request: Request<v1::ListServersRequest>,
     ) -> Reply<v1::ListServersResponse> {
         let consistency = parse::consistency(request.into_inner().consistency);
-        let (servers, read) = self.cluster.read_all(consistency, drains::servers).await?;
+        let may_forward = self.cluster.has_forwarders();
+        let list = move |state: &ClusterState| drains::servers(state, may_forward);
+        let (servers, read) = self.cluster.read_all(consistency, list).await?;
         Ok(Response::new(v1::ListServersResponse {
             servers,
             read: Some(read),

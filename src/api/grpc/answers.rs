@@ -106,6 +106,7 @@ fn failover_time(time: FailoverTime) -> v1::FailoverTime {
         detection_ms: millis(time.detection),
         publication_ms: time.publication.map(millis),
         ttl_ms: millis(time.ttl),
+        forwarded_ms: time.forwarded.map(millis),
         detail: time.detail,
     }
 }
@@ -125,6 +126,7 @@ pub(super) fn homecoming(switch: HomeSwitch) -> v1::Homecoming {
         epoch: switch.epoch.map(|epoch| epoch.0),
         runs_steps: switch.runs_steps,
         pauses_writes: switch.pauses_writes,
+        is_forwarded: switch.is_forwarded,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use super::answers;
 use crate::convert::{self, texts};
@@ -10,7 +11,7 @@ use quorate_proto::v1;
 use quorate_rules::{Drain, Region, RegionName, ServiceState, Verdict, millis};
 use quorate_telling::ClusterState;
 
-pub(super) fn regions(state: &ClusterState) -> Vec<v1::RegionStatus> {
+pub(super) fn regions(state: &ClusterState, may_forward: bool) -> Vec<v1::RegionStatus> {
     let mut regions: BTreeMap<&RegionName, v1::RegionStatus> = BTreeMap::new();
     for service in state.services().values() {
         for name in service.config().regions.iter().map(|region| &region.name) {
@@ -22,7 +23,8 @@ pub(super) fn regions(state: &ClusterState) -> Vec<v1::RegionStatus> {
         }
     }
     for (name, drain) in state.drains() {
-        regions.entry(name).or_default().drain = Some(describe(state, Target::Region(name), drain));
+        regions.entry(name).or_default().drain =
+            Some(describe(state, Target::Region(name), drain, may_forward));
     }
     regions
         .into_iter()
@@ -33,7 +35,7 @@ pub(super) fn regions(state: &ClusterState) -> Vec<v1::RegionStatus> {
         .collect()
 }
 
-pub(super) fn servers(state: &ClusterState) -> Vec<v1::ServerStatus> {
+pub(super) fn servers(state: &ClusterState, may_forward: bool) -> Vec<v1::ServerStatus> {
     let mut servers: BTreeMap<IpAddr, v1::ServerStatus> = BTreeMap::new();
     for service in state.services().values() {
         for region in &service.config().regions {
@@ -54,8 +56,12 @@ pub(super) fn servers(state: &ClusterState) -> Vec<v1::ServerStatus> {
         }
     }
     for (address, drain) in state.server_drains() {
-        servers.entry(*address).or_default().drain =
-            Some(describe(state, Target::Server(*address), drain));
+        servers.entry(*address).or_default().drain = Some(describe(
+            state,
+            Target::Server(*address),
+            drain,
+            may_forward,
+        ));
     }
     servers
         .into_iter()
@@ -74,8 +80,24 @@ fn verdict(service: &ServiceState, region: &Region, address: IpAddr) -> Verdict 
     }
 }
 
-fn describe(state: &ClusterState, target: Target<'_>, drain: &Drain) -> v1::Drain {
+fn describe(
+    state: &ClusterState,
+    target: Target<'_>,
+    drain: &Drain,
+    may_forward: bool,
+) -> v1::Drain {
     let files = || target.services(state).map(ServiceState::config);
+    let cached: Option<Vec<_>> = target
+        .services(state)
+        .map(|service| target.cached_for(state, service))
+        .collect();
+    let (forwarded, others): (Vec<_>, Vec<_>) = target
+        .services(state)
+        .partition(|service| target.is_forwarded(state, service));
+    let has_left = |service: &&ServiceState| {
+        target.progress(state, service).is_none()
+            && target.cached_for(state, service) == Some(Duration::ZERO)
+    };
     v1::Drain {
         by: drain.by.clone(),
         reason: drain.reason.clone(),
@@ -93,7 +115,10 @@ fn describe(state: &ClusterState, target: Target<'_>, drain: &Drain) -> v1::Drai
             .map(|service| state.resolver_seconds(service))
             .max()
             .unwrap_or_default(),
-        cached_for_ms: target.cached_for(state).map(millis),
+        cached_for_ms: cached.map(|times| millis(times.into_iter().max().unwrap_or_default())),
+        forwarded: texts(forwarded.iter().map(|service| &service.config().name)),
+        is_idle: others.iter().all(has_left),
+        may_forward,
         unverified: texts(files().filter(|it| !it.has_records()).map(|it| &it.name)),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -16,17 +17,29 @@ use quorate_inspect::drill::DrillFinding;
 use quorate_inspect::{InspectionRequest, NodeAnswer, ProviderFindings, RecordFindings};
 use quorate_proto::{Messages, v1};
 use quorate_providers::Finding;
-use quorate_rules::{ProviderName, Record, millis as ms};
+use quorate_rules::{DomainName, ProviderName, Record, RecordType, millis as ms};
 
 /// The name of the regions' tables among the providers: their section in a node's configuration.
 const TABLES: &str = "[dynamodb]";
 /// Messages that may wait for the client.
 const BUFFER: usize = 16;
 
+/// A provider needs the same time for each address record.
+fn usual_publication(cluster: &dyn Cluster, provider: &ProviderName) -> Option<Duration> {
+    let zone: DomainName = "example.com".parse().ok()?;
+    cluster.publication_time(&Record {
+        provider: provider.clone(),
+        name: zone.clone(),
+        zone,
+        rtype: RecordType::A,
+        ttl: 0,
+    })
+}
+
 /// Which providers there are, on which nodes. Asks no provider.
 pub async fn list(cluster: Arc<dyn Cluster>) -> Result<v1::ListProvidersResponse, Status> {
     cluster.redirect_to_leader()?;
-    let answers = ask_all(cluster, InspectionRequest::default()).await;
+    let answers = ask_all(cluster.clone(), InspectionRequest::default()).await;
     let mut providers: BTreeMap<ProviderName, v1::ProviderStatus> = BTreeMap::new();
     for (answer, inspected) in inspections(&answers) {
         for seen in &inspected.providers {
@@ -54,7 +67,8 @@ pub async fn list(cluster: Arc<dyn Cluster>) -> Result<v1::ListProvidersResponse
     let answered: Vec<u64> = inspections(&answers)
         .map(|(answer, _)| answer.node)
         .collect();
-    for status in providers.values_mut() {
+    for (name, status) in &mut providers {
+        status.publication_ms = usual_publication(cluster.as_ref(), name).map(ms);
         status.nodes.sort_unstable();
         // A provider that no service uses is not listed by a node without it.
         status.missing_on = answered

@@ -12,6 +12,7 @@ use crate::cluster::Consistency;
 use quorate_base::tls::Role;
 use quorate_rules::{
     Action, Actor, DrainTarget, Placement, Refusal, RegionName, ServiceName, ServiceState,
+    TargetName,
 };
 use quorate_telling::{ClusterState, Describe, DrainProgress};
 
@@ -145,20 +146,32 @@ impl Target<'_> {
         })
     }
 
+    /// What it is in the regions of a service.
+    fn names_in(self, service: &ServiceState) -> impl Iterator<Item = TargetName> {
+        let regions = service.config().regions.iter();
+        regions.filter_map(move |region| match self {
+            Self::Region(name) => (region.name == *name).then(|| TargetName::region(name)),
+            Self::Server(address) => region
+                .has_address(address)
+                .then(|| TargetName::server(&region.name, address)),
+        })
+    }
+
     /// Until the last answer with it expires.
-    pub fn cached_for(self, state: &ClusterState) -> Option<Duration> {
-        let mut longest = Duration::ZERO;
-        for service in self.services(state) {
-            for region in &service.config().regions {
-                let server = match self {
-                    Self::Region(name) if region.name == *name => None,
-                    Self::Server(address) if region.has_address(address) => Some(address),
-                    _ => continue,
-                };
-                longest = longest.max(state.time_to_follow(service, &region.name, server)?);
-            }
-        }
-        Some(longest)
+    pub fn cached_for(self, state: &ClusterState, service: &ServiceState) -> Option<Duration> {
+        let names = self.names_in(service);
+        let times = names.map(|name| state.time_to_follow(service, &name.region, name.server));
+        times.max().flatten()
+    }
+
+    /// Whether the service has left it, except for visitors who are seen to be forwarded.
+    pub fn is_forwarded(self, state: &ClusterState, service: &ServiceState) -> bool {
+        let progress = self.progress(state, service);
+        progress.is_none_or(|progress| progress.status == DrainStatus::Moving)
+            && service.pending().is_none()
+            && self
+                .names_in(service)
+                .all(|name| state.is_forwarded(service, &name))
     }
 
     /// Applies the drain to an excerpt of each service, so that the plan follows the real rules.

@@ -9,11 +9,12 @@ use super::caller::{Caller, Permission};
 use super::context::Operations;
 use super::error::OperationError;
 use super::failover_time::{self, FailoverTime};
+use super::forwarding;
 use super::inspection::{describe_answer, inspect_all};
 use crate::cluster::{ClusterError, Consistency};
 use quorate_inspect::drill::{DrillFinding, Rehearsal, conclusion};
 use quorate_inspect::{InspectionRequest, NodeAnswer};
-use quorate_rules::{Intent, NodeId, Refusal, RegionName, ServiceName};
+use quorate_rules::{Intent, NodeId, Refusal, RegionName, ServiceName, ServiceState};
 use quorate_telling::ClusterState;
 
 /// Events that may wait for the caller.
@@ -65,6 +66,7 @@ impl Operations {
         let from = known.and_then(|known| known.primary().cloned());
         let failover_time =
             known.and_then(|known| failover_time::of(cluster.as_ref(), known, known, cached));
+        let config = known.map(ServiceState::shared_config);
 
         let (events, receiver) = mpsc::channel(BUFFER);
         tokio::spawn(async move {
@@ -85,17 +87,28 @@ impl Operations {
                 nameservers: true,
                 ..InspectionRequest::default()
             };
-            let mut answers: Vec<NodeAnswer> = vec![];
-            let mut arriving = inspect_all(cluster, inspection);
-            while let Some(answer) = arriving.recv().await {
-                if !report_progress(describe_answer(&answer)).await {
-                    return;
+            let gather = async {
+                let mut answers: Vec<NodeAnswer> = vec![];
+                let mut arriving = inspect_all(cluster.clone(), inspection);
+                while let Some(answer) = arriving.recv().await {
+                    report_progress(describe_answer(&answer))
+                        .await
+                        .then_some(())?;
+                    answers.push(answer);
                 }
-                answers.push(answer);
-            }
+                Some(answers)
+            };
+            let forward = async {
+                let (config, from) = config.as_ref().zip(from.as_ref())?;
+                Some(forwarding::rehearse(cluster.as_ref(), config, from, &intent.to).await)
+            };
+            let (Some(mut answers), forwarded) = tokio::join!(gather, Box::pin(forward)) else {
+                return;
+            };
+            let forwarded = forwarded.unwrap_or_default();
             answers.sort_by_key(|answer| (Some(answer.node) != leader, answer.node));
 
-            let findings = Rehearsal {
+            let mut findings = Rehearsal {
                 state: &state,
                 intent: &intent,
                 leader,
@@ -103,6 +116,11 @@ impl Operations {
                 answers: &answers,
             }
             .judge();
+            findings.extend(forwarded.findings);
+            let failover_time = match failover_time {
+                Some(time) if forwarded.works => Some(time.with_forwarding()),
+                time => time,
+            };
             let report = DrillReport {
                 from,
                 conclusion: conclusion(&intent, &findings),

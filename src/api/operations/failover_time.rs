@@ -11,8 +11,29 @@ pub struct FailoverTime {
     /// `None` until a switch has shown it, unless the provider's usual time is known.
     pub publication: Option<Duration>,
     pub ttl: Duration,
+    /// What users wait while the old region's web servers live and forward them.
+    pub forwarded: Option<Duration>,
     /// The sum and its parts, as a sentence.
     pub detail: String,
+}
+
+/// From the decision until each web server follows it, at most.
+const FORWARDING_DELAY: Duration = Duration::from_secs(1);
+
+impl FailoverTime {
+    /// The same for a region whose web servers forward.
+    pub(super) fn with_forwarding(self) -> Self {
+        let forwarded = self.detection + FORWARDING_DELAY;
+        Self {
+            forwarded: Some(forwarded),
+            detail: format!(
+                "if only the application fails, its web server forwards users after up to about {}; {}",
+                human_duration(forwarded),
+                self.detail.replacen(" dies, ", " is wholly gone, ", 1)
+            ),
+            ..self
+        }
+    }
 }
 
 /// `present` has the active region and the history, which a new file lacks.
@@ -70,6 +91,7 @@ pub(super) fn of(
         detection,
         publication,
         ttl,
+        forwarded: None,
         detail: parts.join("; "),
     })
 }

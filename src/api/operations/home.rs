@@ -47,6 +47,8 @@ pub struct HomeSwitch {
     pub epoch: Option<Epoch>,
     pub runs_steps: bool,
     pub pauses_writes: bool,
+    /// DNS is on its way, and all visitors are seen to be forwarded home.
+    pub is_forwarded: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -176,6 +178,7 @@ impl Plan {
                 epoch: None,
                 runs_steps: false,
                 pauses_writes: false,
+                is_forwarded: false,
             },
             switch: None,
             consequences: Consequences::default(),
@@ -197,6 +200,10 @@ impl Plan {
                     return plan.held(hold.describe());
                 }
                 plan.answer.detail = state.sequencer(service).stalled().map(|why| why.describe());
+                plan.answer.is_forwarded = plan.answer.detail.is_none()
+                    && service.procedure().is_none()
+                    && service.primary() == service.home()
+                    && state.has_moved_by_forwarding(service);
                 plan.with_status(HomeStatus::Moving)
             }
         }

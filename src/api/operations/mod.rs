@@ -22,6 +22,7 @@ pub mod drain_server;
 pub mod drill;
 mod error;
 pub mod failover_time;
+mod forwarding;
 pub mod freeze;
 pub mod holds;
 pub mod home;

@@ -4,6 +4,7 @@ mod apply;
 mod batches;
 mod check;
 mod conflicts;
+mod forwarding;
 mod handover;
 mod init;
 mod limits;
@@ -83,6 +84,13 @@ pub enum Command {
         node needs `public_http`. --for and --ask are required."
     )]
     HealthChecks(health_checks::Arguments),
+    /// Prints what nginx or HAProxy needs to forward visitors to the new region while DNS is on its way
+    #[command(
+        after_help = "Examples:\n  quoratectl service forwarding app.toml --for nginx\n  \
+    quoratectl service forwarding services --for haproxy --region eu\n\n\
+    List the web servers under `forwarding` in the cluster file first. One text serves all services of the cluster."
+    )]
+    Forwarding(forwarding::Arguments),
     /// Prints the JSON Schema of service files, with which editors complete and check them
     #[command(after_help = "Examples:\n  quoratectl service schema > service.schema.json")]
     Schema,
@@ -102,6 +110,7 @@ pub async fn run(
         Command::Check { files } => check::run(&files, screen),
         Command::Apply(arguments) => apply::run(arguments, &connection.session()?, screen).await,
         Command::HealthChecks(arguments) => health_checks::run(arguments, screen),
+        Command::Forwarding(arguments) => forwarding::run(&arguments, screen),
         Command::List => {
             let answer = list("", &connection.session()?).await?;
             screen.answer(&answer, |answer| {

@@ -113,9 +113,7 @@ pub(super) async fn run(
         }
     }
     let text = describe(&services);
-    let are_home = services
-        .iter()
-        .all(|service| service.status() == HomeStatus::Home);
+    let are_home = services.iter().all(is_at_home);
     screen.answer(
         &Answer {
             plan,
@@ -143,7 +141,9 @@ async fn follow(
             .await
     };
     let describe = |answer: &v1::SwitchHomeResponse| {
-        let moving = || with_status(&answer.services, HomeStatus::Moving);
+        let moving = || {
+            with_status(&answer.services, HomeStatus::Moving).filter(|service| !is_at_home(service))
+        };
         moving().next()?;
         let mut line = format!(
             "{}, {} on the way",
@@ -164,6 +164,10 @@ async fn follow(
         .services)
 }
 
+fn is_at_home(service: &Homecoming) -> bool {
+    service.status() == HomeStatus::Home || service.is_forwarded
+}
+
 fn with_status(services: &[Homecoming], status: HomeStatus) -> impl Iterator<Item = &Homecoming> {
     services
         .iter()
@@ -171,7 +175,10 @@ fn with_status(services: &[Homecoming], status: HomeStatus) -> impl Iterator<Ite
 }
 
 fn headline(services: &[Homecoming]) -> String {
-    let home = with_status(services, HomeStatus::Home).count();
+    let home = services
+        .iter()
+        .filter(|service| is_at_home(service))
+        .count();
     format!("{home} of {} at home", count_services(services.len()))
 }
 
@@ -188,6 +195,11 @@ fn describe(services: &[Homecoming]) -> String {
             }
             HomeStatus::Ready if service.runs_steps => format!("can go to {home}, with steps"),
             HomeStatus::Ready => format!("can go to {home}"),
+            HomeStatus::Moving if service.is_forwarded => {
+                format!(
+                    "forwarded to {home} until DNS follows, so keep the other web servers running"
+                )
+            }
             HomeStatus::Moving => format!("on the way to {home}"),
             HomeStatus::Held if service.epoch.is_some() => format!("held on the way to {home}"),
             HomeStatus::Held | HomeStatus::Unspecified => format!("cannot go to {home}"),

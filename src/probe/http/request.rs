@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Uri, header};
 
 use crate::answer::{Failure, quote};
+use crate::forwarding::STAYS;
 use crate::proxy::ProxyRoute;
 use crate::route::Route;
 use quorate_rules::HttpCheck;
@@ -56,6 +57,7 @@ pub fn build(
             HeaderValue::from_static(concat!("quorate/", env!("CARGO_PKG_VERSION"))),
         )
         .header(header::ACCEPT, HeaderValue::from_static("*/*"))
+        .header(STAYS, HeaderValue::from_static("probe"))
         // A cache that answers for a dead region hides the outage.
         .header(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     if let Some(value) = proxy.and_then(|proxy| proxy.authorization.as_ref()) {

@@ -7,6 +7,7 @@ use http::{HeaderMap, StatusCode, header};
 use super::body::{Body, Encoding};
 use super::{dependencies, json};
 use crate::answer::{Answer, Failure, Progress, Stage, quote};
+use crate::forwarding::ForwardingMarks;
 use crate::page::Page;
 use crate::tcp::contains;
 use quorate_rules::{HttpCheck, RegionName, WarningKind, clean};
@@ -44,6 +45,13 @@ impl Expectation<'_> {
         body: impl Future<Output = Result<Body, Failure>>,
     ) -> Result<Reply, Failure> {
         self.progress.enter(Stage::Reading);
+        let marks = ForwardingMarks::read(status, headers);
+        let is_forwarded = marks.is_forwarded;
+        self.progress.note_marks(marks);
+        if is_forwarded {
+            return Ok(Reply::Answer(Answer::new(Some(Failure::Forwarded))));
+        }
+
         let check = self.check;
         let status_matches = check.statuses.contains(&status.as_u16());
         if check.redirects > 0

@@ -319,6 +319,11 @@ pub enum Action {
     ReleaseFences { service: Option<ServiceName> },
     /// A browser signs in to the status page, or out.
     SignIn(SignInChange),
+    /// The leader sees these servers forward their visitors, and no others.
+    Forwarded {
+        service: ServiceName,
+        servers: BTreeSet<IpAddr>,
+    },
 }
 
 impl Action {

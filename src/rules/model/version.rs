@@ -216,6 +216,11 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether web servers may forward their visitors. The probes of earlier nodes would be forwarded too.
+    pub fn allows_forwarding(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether alerts have a title and a priority, and an outage is three of them.
     pub fn has_briefs(self) -> bool {
         self >= Self::V3

@@ -17,6 +17,7 @@ pub(crate) mod delivery;
 pub(crate) mod deploys;
 pub(crate) mod drains;
 pub(crate) mod falls;
+mod forwarding;
 pub(crate) mod grants;
 pub(crate) mod health;
 pub(crate) mod history;

@@ -361,6 +361,7 @@ impl State {
             | Action::NoticeEnds { .. }
             | Action::Notices(_)
             | Action::NoticesDelivered { .. }
+            | Action::Forwarded { .. }
             | Action::TtlFound { .. } => Ok(Response::Unchanged),
         };
         result.unwrap_or_else(Response::Refused)

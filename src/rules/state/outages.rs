@@ -90,6 +90,7 @@ impl State {
             | Action::Written { service, .. }
             | Action::Observed { service, .. }
             | Action::TtlFound { service, .. }
+            | Action::Forwarded { service, .. }
             | Action::RemoveService { service } => [service.clone()].into(),
             Action::RaiseVersion(_) if version.dates_outages() => {
                 self.services.keys().cloned().collect()

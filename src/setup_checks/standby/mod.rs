@@ -16,7 +16,7 @@ use crate::site::{Asked, Site, Sites, http, with_request};
 use crate::{Checker, Found};
 use quorate_probe::{Reach, Visit};
 use quorate_rules::{
-    Access, Check, Family, HttpCheck, Probe, RecordType, RecordValue, RegionName, Service, Target,
+    Access, Check, DomainName, Family, HttpCheck, Probe, RecordType, RecordValue, RegionName, Service, Target,
     Tls,
 };
 
@@ -131,26 +131,26 @@ impl Checker {
 }
 
 /// The names that visitors send to the regions.
-fn visitor_names(service: &Service) -> BTreeSet<String> {
+pub(crate) fn visitor_names(service: &Service) -> BTreeSet<String> {
+    let own = own_names(service).map(|name| name.as_str().replacen('*', ANY_LABEL, 1));
+    visitors_alias(service).map_or_else(|| own.collect(), |alias| [alias].into())
+}
+
+fn own_names(service: &Service) -> impl Iterator<Item = &DomainName> {
     let of_records = service.records.iter().filter(|it| it.rtype.is_in_dns());
     let watched = service.dns.iter().flat_map(|dns| &dns.names);
-    let names: Vec<_> = of_records.map(|it| &it.name).chain(watched).collect();
+    of_records.map(|it| &it.name).chain(watched)
+}
+
+/// If all probes send another name than the records have, visitors do too: they come through a CDN or a CNAME.
+pub fn visitors_alias(service: &Service) -> Option<String> {
     let is_own = |host: &str| {
         let is_covered = |parent| host.ends_with(&format!(".{parent}"));
-        let mut names = names.iter();
-        names.any(|name| name.as_str() == host || name.wildcard_parent().is_some_and(is_covered))
+        own_names(service).any(|name| name.as_str() == host || name.wildcard_parent().is_some_and(is_covered))
     };
-
-    // If all probes send another name, visitors do too: they come through a CDN or a CNAME.
     let probes = service.regions.iter().flat_map(|region| &region.probes);
-    let hosts: BTreeSet<_> = probes.filter_map(http).map(host_name).collect();
-    match Vec::from_iter(hosts).as_slice() {
-        [Some(host)] if !is_own(host) => [host.clone()].into(),
-        _ => names
-            .iter()
-            .map(|name| name.as_str().replacen('*', ANY_LABEL, 1))
-            .collect(),
-    }
+    let mut hosts: BTreeSet<_> = probes.filter_map(http).map(host_name).collect();
+    hosts.pop_first()?.filter(|host| hosts.is_empty() && !is_own(host))
 }
 
 /// The name in the probe's `host`.

@@ -1,7 +1,7 @@
 //! Follows what the nameservers of a service may answer, and with which TTL.
 
 use quorate_rules::{
-    Clock, LogTime, Record, RecordValue, Region, ServiceState, TargetName, Version,
+    Clock, LogTime, Record, RecordValue, Region, ServiceState, Spans, TargetName, Version,
 };
 
 use crate::incident::book::Incidents;
@@ -23,6 +23,7 @@ impl Caches {
                 name,
                 times,
                 expires,
+                forwarded: Spans::default(),
             });
         }
         caches
@@ -114,6 +115,7 @@ impl Follower<'_> {
         let (name, version) = (&service.config().name, self.rules.version().number);
         if let Some(caches) = book.caches.get_mut(name) {
             caches.follow(service, version, self.rules.log_time(), now);
+            caches.follow_forwarding(service, now);
         } else {
             let mut caches = Caches::new(service, &self.rules.outages().clock, now);
             caches.follow(service, version, self.rules.log_time(), now);

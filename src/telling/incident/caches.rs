@@ -26,6 +26,9 @@ pub(super) struct CachedTarget {
     pub(super) times: Spans,
     /// When the last of its earlier answers expires.
     pub(super) expires: u64,
+    /// When the leader saw it forward its visitors. From version 3 on.
+    #[serde(default, skip_serializing_if = "Spans::is_empty")]
+    pub(super) forwarded: Spans,
 }
 
 impl Caches {
@@ -70,6 +73,7 @@ impl Caches {
     /// The service was removed. One of the same name may follow while resolvers still have its answers.
     pub fn run_out(&mut self, now: u64) {
         self.set_answered(&[], now);
+        self.end_forwarding(now);
         self.found.clear();
         self.dead_values = DeadValues::default();
         if self.ttl > 0 {
@@ -81,6 +85,7 @@ impl Caches {
         self.dead_values.forget_before(oldest);
         self.targets.retain_mut(|target| {
             target.times.forget_before(oldest);
+            target.forwarded.forget_before(oldest);
             !target.times.is_empty()
         });
     }
@@ -103,6 +108,7 @@ impl Caches {
                     name: name.clone(),
                     times: Spans::default(),
                     expires: 0,
+                    forwarded: Spans::default(),
                 });
             }
         }

@@ -49,21 +49,23 @@ impl ClusterState {
 
 impl Incidents {
     /// `None` if the action is not about incidents.
-    pub(crate) fn apply(&mut self, action: &Action) -> Option<Response> {
-        let Action::TtlFound {
-            service,
-            record,
-            ttl,
-        } = action
-        else {
-            return None;
+    pub(crate) fn apply(&mut self, rules: &State, action: &Action) -> Option<Response> {
+        let noted = match action {
+            Action::TtlFound {
+                service,
+                record,
+                ttl,
+            } => {
+                let caches = self.caches.get_mut(service);
+                caches.map(|caches| caches.set_found_ttl(record, *ttl))
+            }
+            Action::Forwarded { service, servers } => {
+                let caches = self.caches.get_mut(service);
+                caches.map(|caches| caches.note_forwarded(servers, rules.moment().elapsed))
+            }
+            _ => return None,
         };
-        let caches = self.caches.get_mut(service);
-        Some(Response::done_if(
-            caches
-                .map(|caches| caches.set_found_ttl(record, *ttl))
-                .is_some(),
-        ))
+        Some(Response::done_if(noted.is_some()))
     }
 
     pub(crate) fn follow_entry(
@@ -76,6 +78,11 @@ impl Incidents {
             && rules.version().number.dates_outages()
         {
             self.note_standstill(from, until);
+            for name in rules.services().keys() {
+                if let Some(caches) = self.caches.get_mut(name) {
+                    caches.end_forwarding(from.elapsed);
+                }
+            }
         }
         if let Action::Reports(reports) = action {
             if self.downtime_since.is_none() && !rules.version().number.hashes_telling() {

@@ -23,6 +23,7 @@ pub(crate) mod deploys;
 pub(crate) mod downtime;
 pub(crate) mod exposure;
 pub(crate) mod follow;
+mod forwarding;
 pub(crate) mod impact;
 pub(crate) mod late_nameservers;
 pub(crate) mod outages;

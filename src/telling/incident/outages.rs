@@ -50,7 +50,7 @@ impl RegionOutages {
                 region: region.name.clone(),
                 server: life.server,
             };
-            let mut part = life.dead.intersection(&caches.times_of(&target));
+            let mut part = life.dead.intersection(&caches.times_of_visits(&target));
             outages.affected.add(&part);
             part.add(&life.dead.intersection(&ledger.down));
             outages.all.add(&part);

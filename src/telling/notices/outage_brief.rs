@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_rules::{
-    Brief, Failback, Occasion, Priority, RegionName, Sabotage, ServiceName, ServiceState, name_all,
-    name_some,
+    Brief, Failback, Occasion, Priority, RegionName, Sabotage, ServiceName, ServiceState,
+    TargetName, name_all, name_some,
 };
 
 use crate::incident::impact::{Impact, down_time};
@@ -237,7 +237,15 @@ impl Outage<'_> {
             let regions = service.config().regions.iter();
             regions.filter(|it| service.is_live(&it.name)).count() > 1
         };
-        let repair = if down.count == 0 {
+        let forwards = |service: &&ServiceState| {
+            self.state
+                .is_forwarded(service, &TargetName::region(region))
+        };
+        let repair = if self.services.iter().any(forwards) {
+            format!(
+                "Not urgent: repair {region}, but keep its web server on. It forwards users until DNS follows."
+            )
+        } else if down.count == 0 {
             format!("Not urgent: find out why {region} fails again and again.")
         } else if is_up_in_part || self.services.iter().all(has_spare) {
             format!("Not urgent: repair {region} when you can.")

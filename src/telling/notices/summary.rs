@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_rules::{
-    GroupKind, NoticeChange, Occasion, RegionName, ServiceName, ServiceState, SwitchStatus, Topic,
-    human_duration, join,
+    GroupKind, NoticeChange, Occasion, RegionName, ServiceName, ServiceState, SwitchStatus,
+    TargetName, Topic, human_duration, join,
 };
 
 use crate::incident::book::SAME_OUTAGE;
@@ -282,6 +282,11 @@ impl ClusterState {
             let rule = failover_status(self, service).blocked_by();
             let why = rule.map_or_else(String::new, |rule| format!(", held by the rule `{rule}`"));
             (Rank::Trouble, format!("traffic is STILL there{why}"))
+        } else if self.is_forwarded(service, &TargetName::region(region)) {
+            (
+                Rank::Change,
+                format!("switched, and its web servers forward users to {placement}"),
+            )
         } else if sends_users_to(service, region, self.version().number, self.log_time()) {
             (
                 Rank::Trouble,

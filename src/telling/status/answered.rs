@@ -73,7 +73,9 @@ fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
         // A new service begins with what its records have long answered.
         let is_first =
             switch.cause == Cause::Adopt && service.switches().all(|it| it.epoch >= switch.epoch);
-        let is_published = switch.answered().is_some() || is_first && lines.is_empty();
+        // While Quorate only reads the records, it asks no nameserver.
+        let was_asked = switch.written.is_some() && switch.answered().is_some();
+        let is_published = was_asked || is_first && lines.is_empty();
         lines.iter().any(has_region) || is_published && switch.placement().has(region)
     })
 }

@@ -39,9 +39,12 @@ impl ClusterState {
         if !are_answers_known(service) || !self.is_answered(service, &TargetName::region(name)) {
             return Harm::default();
         }
+        let has_visitors = |target: &TargetName| {
+            self.is_answered(service, target) && !self.is_forwarded(service, target)
+        };
         let dead = self.placer(service).dead_servers(region).into_iter();
         let dead_servers: Vec<_> = dead
-            .filter(|address| self.is_answered(service, &TargetName::server(name, *address)))
+            .filter(|address| has_visitors(&TargetName::server(name, *address)))
             .collect();
 
         // While traffic leaves a region that is only short of servers, DNS may have just the live ones.
@@ -49,12 +52,13 @@ impl ClusterState {
             !service.has_traffic(name) && service.is_partly_up(name) && dead_servers.is_empty();
         let caches = self.incidents.caches.get(&service.config().name);
         Harm {
-            is_down: !service.is_live(name) && !has_only_live_servers,
+            is_down: !service.is_live(name)
+                && !has_only_live_servers
+                && has_visitors(&TargetName::region(name)),
             dead_servers,
             has_former_value: caches.is_some_and(|caches| caches.dead_values.is_answered_in(name)),
-            is_degraded: excesses(self, service, name).any(|(target, excess)| {
-                excess.verdict() == Verdict::Down && self.is_answered(service, &target)
-            }),
+            is_degraded: excesses(self, service, name)
+                .any(|(target, excess)| excess.verdict() == Verdict::Down && has_visitors(&target)),
         }
     }
 

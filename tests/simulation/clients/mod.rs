@@ -5,6 +5,7 @@ mod leases;
 mod observer;
 pub mod operator;
 pub mod outputs;
+mod proxies;
 pub mod seen;
 mod watchdogs;
 
@@ -74,6 +75,7 @@ impl Clients {
         spawn_local(self.clone().watch_nodes());
         spawn_local(self.clone().compare_outputs());
         self.start_workers();
+        self.start_proxies();
         while let Some(job) = jobs.recv().await {
             let clients = self.clone();
             spawn_local(async move {

@@ -52,6 +52,8 @@ pub const TEMPLATES: &[(u64, &str)] = &[
     (4, "zone-moved for LONG; drill APP"),
     (4, "stray-address APP; drill APP"),
     (4, "unserved APP REGION; drill APP"),
+    (3, "proxies-cut APP REGION for LONG"),
+    (3, "regions-apart APP for LONG"),
     (3, "replication-stalls for LONG"),
     (3, "table-down REGION for LONG"),
     (2, "describe-throttled for LONG"),

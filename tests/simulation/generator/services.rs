@@ -11,7 +11,7 @@ use crate::simulation::script::{App, ServiceFile, Settings};
 fn odds_of(key: &Key, usual: u64) -> u64 {
     match key.name {
         "regions" | "servers" | "providers" | "steady" | "reconcile" => 2,
-        "min_up" | "fall" => 3,
+        "min_up" | "fall" | "forwarding" => 3,
         "fence" => 7,
         "mode" | "dns" | "need" | "lease_last" | "unwatched" | "database_probe" => 12,
         _ => usual,
@@ -73,7 +73,10 @@ pub fn is_legal(settings: &Settings) -> bool {
         .iter()
         .any(|key| file.has(key));
     let begins_in_time = !file.has("later") || !file.has_database() && !file.has("jobs");
+    // The world has only IPv4.
+    let can_forward = file.record_type() == "A" && file.has_addresses();
     !is_misplaced
+        && (can_forward || !file.has("forwarding"))
         && begins_in_time
         && (file.has_database() || !needs_database)
         && service_file::parse(&file.text()).is_ok()

@@ -241,6 +241,9 @@ fn truth(case: &Case<'_>, region: Region) -> Truth {
         match of_health.at(moment).or(of_dns.at(moment)) {
             Some(doubt) => truth.doubt = Some(doubt),
             None if !cached.meets(dead) => truth.doubt = Some("a write is not confirmed"),
+            None if was_forwarded(case, dead & cached, moment) => {
+                truth.doubt = Some("visitors are forwarded")
+            }
             None if dead == own => {
                 truth.least += STEP;
                 truth.least_of_region += STEP;
@@ -249,6 +252,20 @@ fn truth(case: &Case<'_>, region: Region) -> Truth {
         }
     }
     truth
+}
+
+/// Whether Quorate may count the visitors of these servers as served. It checks that every 2 s, and a check can take 3 s.
+fn was_forwarded(case: &Case<'_>, servers: Servers, moment: u64) -> bool {
+    let history = &case.deployment.proxies.history;
+    let since = moment.saturating_sub(5_000 + slowness_at(case, moment));
+    let first = history
+        .partition_point(|(at, _)| *at <= since)
+        .saturating_sub(1);
+    let recent = history[first..].iter().take_while(|(at, _)| *at <= moment);
+    recent
+        .map(|(_, from)| *from)
+        .collect::<Servers>()
+        .contains(servers)
 }
 
 /// When a resolver could have an answer with which servers.

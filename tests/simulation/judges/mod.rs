@@ -18,6 +18,7 @@ mod delivery;
 mod deploys;
 mod destinations;
 mod elections;
+mod forwarding;
 mod gates;
 mod high_ttl;
 mod holds;
@@ -111,6 +112,7 @@ impl Panel {
             servers::look,
             delivery::look,
             deploys::look,
+            forwarding::look,
             high_ttl::look,
             steps::look,
             promotions::look,

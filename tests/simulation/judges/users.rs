@@ -25,6 +25,15 @@ impl Case<'_> {
         routes.map(|route| route.traffic.servers).collect()
     }
 
+    /// The servers whose applications get clients.
+    pub fn reached(&self) -> Servers {
+        let (answered, forwarding) = (self.answered(), self.world.forwarding(self.app));
+        if !answered.meets(forwarding.from) {
+            return answered;
+        }
+        (answered - forwarding.from) | forwarding.to
+    }
+
     /// The servers whose failures are no mistake of a probe: it has passed, or that of another server of the region has.
     pub fn trusted(&self) -> Servers {
         if !self.file.has_addresses() {
@@ -59,7 +68,7 @@ impl Case<'_> {
             .filter(counts)
             .map(Region::servers)
             .collect();
-        failing & counted & self.answered()
+        failing & counted & self.reached()
     }
 
     /// How long the cluster may need to know that these servers fail, or that they have recovered.

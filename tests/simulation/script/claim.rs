@@ -44,6 +44,8 @@ pub enum ServiceFact {
     Dns(Option<Provider>),
     History(Option<Provider>),
     Fences,
+    /// The servers that forward their visitors.
+    Forwarded,
     Causes,
     Decisions,
     Status(String),
@@ -115,6 +117,7 @@ impl Fact {
                 (app, ServiceFact::History(provider(words.get(2))?))
             }
             ["fences", app] => (app, ServiceFact::Fences),
+            ["forwarded", app] => (app, ServiceFact::Forwarded),
             ["causes", app] => (app, ServiceFact::Causes),
             ["decisions", app] => (app, ServiceFact::Decisions),
             ["status", app, path] => (app, ServiceFact::Status(path.to_owned())),
@@ -134,8 +137,8 @@ impl Fact {
 
     fn form(&self) -> Form {
         use ServiceFact::{
-            Causes, Decisions, Dns, Done, Evidence, Fences, History, Holders, Loss, Promotions,
-            Sent, Status, Switch, Verdict, Writers,
+            Causes, Decisions, Dns, Done, Evidence, Fences, Forwarded, History, Holders, Loss,
+            Promotions, Sent, Status, Switch, Verdict, Writers,
         };
         match self {
             Self::Answer
@@ -149,7 +152,7 @@ impl Fact {
             Self::Voters | Self::PagerCalls => Form::Numbers,
             Self::Notices(_) => Form::Words(vec!["begins", "ends"]),
             Self::Service(_, fact) => match fact {
-                Dns(_) | History(_) => Form::Traffic,
+                Dns(_) | History(_) | Forwarded => Form::Traffic,
                 Status(_) | Switch(_) | Evidence(_) => Form::Text,
                 Loss | Promotions | Fences => Form::Numbers,
                 Causes => Form::Words(Cause::WORDS.into()),

@@ -153,6 +153,11 @@ events! {
         /// The region passes its probes, and answers 404 for the service's name.
         "unserved" => Unserved(service: App, region: Region),
 
+        /// The region's web servers reach no node.
+        "proxies-cut" => ProxiesCut(service: App, region: Region),
+        /// No web server reaches another.
+        "regions-apart" => RegionsApart(service: App),
+
         "replication-stalls" => ReplicationStalls,
         "table-down" => TableDown(region: Region),
         /// Every region throttles `DescribeTable`.

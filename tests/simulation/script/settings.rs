@@ -104,6 +104,8 @@ pub const SERVICE_KEYS: &[Key] = &[
     key("load", "2 2 3", "active=all"),
     // Workers in each region ask for the lease.
     key("jobs", "yes", ""),
+    // The web servers ask the nodes where their visitors belong.
+    key("forwarding", "yes", ""),
     key("interval", "2s 4s", ""),
     key("timeout", "900ms", ""),
     key("max_latency", "200ms", ""),
@@ -217,6 +219,7 @@ impl Settings {
                 "later",
                 "load",
                 "jobs",
+                "forwarding",
                 "fence",
                 "unwatched",
             ]

@@ -64,10 +64,13 @@ impl Script {
                 .check_servers(app.into(), region.servers())
                 .and(self.check_database(app)),
             Fault::ProbesNeedPort(app) => self.check_database(app),
-            Fault::Unserved(app, region) => self.check_servers(app.into(), region.servers()),
-            Fault::StrayAddress(app) | Fault::PrimaryDown(app) | Fault::RunFails(app, _) => {
-                self.check_service(app.into())
+            Fault::Unserved(app, region) | Fault::ProxiesCut(app, region) => {
+                self.check_servers(app.into(), region.servers())
             }
+            Fault::StrayAddress(app)
+            | Fault::RegionsApart(app)
+            | Fault::PrimaryDown(app)
+            | Fault::RunFails(app, _) => self.check_service(app.into()),
             Fault::NameFails(scope, _)
             | Fault::NameLags(scope, _)
             | Fault::ActionFails(scope, _)

@@ -50,8 +50,18 @@ impl Internet for SharedWorld {
                     return refused();
                 }
                 let has_errors = super::actions::fails(&world.faults, app, "errors");
+                let (shared, at) = (self.clone(), world.now);
+                // Only the request shows that it is no probe.
+                let check_forwarding = move |is_drill| {
+                    let mut world = shared.lock();
+                    let deployment = world.deployments.get_mut(&app)?;
+                    let log = deployment.access_log.get_mut(&(seat, server))?;
+                    log.remove(log.iter().rposition(|(time, _)| *time == at)?);
+                    world.check_forwarding(app, server, is_drill)
+                };
                 tokio::spawn(serve(
                     stream,
+                    check_forwarding,
                     reply,
                     world.faults.has(&Fault::Unserved(app, server.first().0)),
                     if has_errors && server.first().0.0 > 0 {
@@ -129,6 +139,7 @@ impl World {
 /// One answer serves probes and guards.
 async fn serve(
     mut stream: DuplexStream,
+    check_forwarding: impl FnOnce(bool) -> Option<&'static str>,
     reply: Reply,
     lacks_name: bool,
     errors: u8,
@@ -147,6 +158,12 @@ async fn serve(
 
     let request = String::from_utf8_lossy(&request);
     let path = request.split(' ').nth(1).unwrap_or_default();
+    if let Some(query) = path.strip_prefix("/.well-known/quorate-forwarding")
+        && let Some(headers) = check_forwarding(query.contains("&to="))
+    {
+        let answer = format!("HTTP/1.1 204 \r\n{headers}\r\n\r\n");
+        return stream.write_all(answer.as_bytes()).await;
+    }
     let is_known_path = path == "/" || path.starts_with("/health") || path.starts_with("/errors");
     let is_missing = !is_known_path || lacks_name && request.contains(".example.test");
     let (code, body) = match reply {

@@ -6,6 +6,7 @@ pub mod inbox;
 pub mod internet;
 pub mod names;
 pub mod providers;
+pub mod proxies;
 pub mod records;
 pub mod servers;
 pub mod setup;
@@ -102,6 +103,7 @@ impl World {
                 self.actions.follow_outages(now, deployment);
             }
         }
+        self.note_forwarding();
         self.actions.deliver(now, &self.faults);
         self.actions.run_writers(now, &self.faults);
         has_changed

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::faults::Faults;
+use super::proxies::Proxies;
 use crate::simulation::script::file::DATABASE_INTERVAL;
 use crate::simulation::script::{Fault, Region, Seat, Servers, ServiceFile};
 
@@ -33,6 +34,7 @@ pub struct Deployment {
     pub history: Vec<(u64, Health)>,
     /// For each site and server: when it was probed, and whether it answered well.
     pub access_log: BTreeMap<(Seat, Servers), Vec<(u64, bool)>>,
+    pub proxies: Proxies,
     /// Users come when the records first have enough servers for them.
     has_users: bool,
 }
@@ -43,6 +45,7 @@ impl Deployment {
             file: file.clone(),
             history: vec![(0, Health::default())],
             access_log: BTreeMap::new(),
+            proxies: Proxies::default(),
             has_users: false,
         }
     }

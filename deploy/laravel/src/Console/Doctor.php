@@ -54,6 +54,7 @@ final class Doctor
         }
         yield $this->sessions();
         yield $this->healthRoute();
+        yield from $this->app->make(ForwardingFindings::class)->findings();
         yield from $this->dependencies();
         foreach ($this->tables() as $table) {
             yield $this->table($table);

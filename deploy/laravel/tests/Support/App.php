@@ -94,11 +94,11 @@ $code
      *
      * @return array{status: int, headers: string, body: string, json: ?array, seconds: float, waited: float} status 0 when no answer came in time
      */
-    public function get(string $path, string $method = 'GET', int $patience = 30): array
+    public function get(string $path, string $method = 'GET', int $patience = 30, array $sent = []): array
     {
         $busyBefore = $this->process->busySeconds();
         $began = microtime(true);
-        $context = stream_context_create(['http' => ['method' => $method, 'ignore_errors' => true, 'timeout' => $patience]]);
+        $context = stream_context_create(['http' => ['method' => $method, 'header' => $sent, 'ignore_errors' => true, 'timeout' => $patience]]);
         $body = @file_get_contents("http://127.0.0.1:$this->port$path", false, $context);
         $headers = implode("\n", $http_response_header ?? []);
         $seconds = microtime(true) - $began;

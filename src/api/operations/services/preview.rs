@@ -21,6 +21,7 @@ use crate::operations::consequences::{self, Consequences};
 use crate::operations::context::Operations;
 use crate::operations::error::OperationError;
 use crate::operations::failover_time::{self, FailoverTime};
+use crate::operations::forwarding;
 use crate::operations::inspection::inspections;
 use crate::reads::compute;
 use quorate_inspect::NodeAnswer;
@@ -129,11 +130,16 @@ impl Plan {
         mut warnings: Vec<String>,
     ) -> Result<FilePreview, OperationError> {
         let service = self.service.config();
-        let (providers, answers, setup, blindness) = tokio::join!(
+        let (providers, answers, setup, blindness, forwards) = tokio::join!(
             check_providers(&cluster, &self.records),
             self.ask_nodes(cluster.clone()),
             self.setup_changes(cluster.as_ref()),
-            too_few_sites(cluster.as_ref(), &self.service)
+            too_few_sites(cluster.as_ref(), &self.service),
+            Box::pin(forwarding::would_work(
+                cluster.as_ref(),
+                service,
+                self.service.primary()
+            ))
         );
         providers?;
         let blindness = blindness.map(|why| format!("no failover would happen: {why}"));
@@ -184,14 +190,19 @@ impl Plan {
             effect,
             confirmation,
             allows_batches: cluster.allows_batches(service),
-            failover_time: self.failover_time(cluster.as_ref(), &answers),
+            failover_time: self.failover_time(cluster.as_ref(), &answers, forwards),
             consequences: self.consequences,
             unprotected,
         })
     }
 
-    /// `None` unless the file changes it.
-    fn failover_time(&self, cluster: &dyn Cluster, answers: &[NodeAnswer]) -> Option<FailoverTime> {
+    /// `None` unless the file changes it, or the web servers forward: no file shows that.
+    fn failover_time(
+        &self,
+        cluster: &dyn Cluster,
+        answers: &[NodeAnswer],
+        forwards: bool,
+    ) -> Option<FailoverTime> {
         let (mut before, mut cached) = (None, 0);
         cluster.with_state(&mut |state, _| {
             before = state.services().get(&self.service.config().name).cloned();
@@ -202,6 +213,9 @@ impl Plan {
         let cached = found.fold(cached, u32::max);
         let present = before.as_ref().unwrap_or(&self.service);
         let time = |service| failover_time::of(cluster, service, present, cached);
+        if forwards {
+            return time(&self.service).map(FailoverTime::with_forwarding);
+        }
         time(&self.service).filter(|new| before.as_ref().and_then(time).as_ref() != Some(new))
     }
 }

@@ -6,6 +6,7 @@ mod listing;
 mod many;
 mod provider;
 mod regions;
+mod subzone;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -129,6 +130,7 @@ pub(super) async fn run(
         starter.provider = provider::find(session, record, screen).await?;
     }
     mention_neighbours(session, &starter, screen).await?;
+    subzone::advise(session, &service_of(&starter)?, screen).await?;
     let mut new = files::create(&file)?;
     write!(new, "{starter}").map_err(|error| files::cannot("write", &file, error))?;
     files::finish(new, &file)?;

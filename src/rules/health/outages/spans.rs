@@ -74,6 +74,13 @@ impl Spans {
         self.iter().flat_map(common).collect()
     }
 
+    #[must_use]
+    pub fn without(&self, other: &Self) -> Self {
+        let starts = std::iter::once(0).chain(other.iter().map(|span| span.end));
+        let ends = other.iter().map(|span| span.start).chain([ENDLESS]);
+        self.intersection(&starts.zip(ends).map(|(start, end)| start..end).collect())
+    }
+
     /// The part from `at` on.
     #[must_use]
     pub fn since(&self, at: u64) -> Self {

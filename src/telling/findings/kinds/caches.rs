@@ -1,8 +1,8 @@
-//! Resolvers that still have a dead address, although no nameserver answers it.
+//! Users who still get an address that traffic has left.
 
 use std::time::Duration;
 
-use quorate_rules::{RegionName, ServiceState, human_duration};
+use quorate_rules::{Region, RegionName, ServiceState, TargetName, human_duration, join};
 
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
@@ -11,7 +11,7 @@ use crate::findings::survey::Survey;
 use crate::state::ClusterState;
 use crate::status::users::Harm;
 
-pub(super) const KINDS: &[FindingKind] = &[FindingKind::CACHED];
+pub(super) const KINDS: &[FindingKind] = &[FindingKind::CACHED, FindingKind::FORWARDED];
 
 impl FindingKind {
     pub const CACHED: Self = Self(&Kind {
@@ -22,6 +22,31 @@ impl FindingKind {
             "Resolvers still send some users to a dead region or server, until the TTL ends",
         )
     });
+
+    pub const FORWARDED: Self = Self(&Kind {
+        in_region: Some(|survey, region| Vec::from_iter(forwarded(survey, region))),
+        ..Kind::new(
+            "forwarded",
+            Condition::Moved,
+            "A web server forwards the users who still get its address",
+        )
+    });
+}
+
+fn forwarded(survey: &Survey<'_>, region: &Region) -> Option<Finding> {
+    let Survey { state, service, .. } = *survey;
+    let name = &region.name;
+    let mut servers = state.forwarded_servers(service);
+    servers.retain(|address| region.has_address(*address));
+    let who = if state.is_forwarded(service, &TargetName::region(name)) {
+        name.to_string()
+    } else {
+        servers.first()?;
+        format!("{} in {name}", join(&servers, " and "))
+    };
+    let text = format!("visitors of {who} are forwarded");
+    let finding = survey.finding(FindingKind::FORWARDED, name.as_str(), text);
+    Some(finding.because("keep that web server running until DNS caches have followed".to_owned()))
 }
 
 pub(super) fn cached(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {

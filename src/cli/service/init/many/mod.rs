@@ -100,6 +100,11 @@ pub(super) async fn run(
         }
     }
 
+    let first = names.first().map(|name| &with_shared_probes[&name.service]);
+    if let Some(service) = first {
+        super::subzone::advise(session, service, screen).await?;
+    }
+
     let added = |name: &Name| Added {
         service: name.service.clone(),
         name: name.name.clone(),
