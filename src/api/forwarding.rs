@@ -119,7 +119,8 @@ fn describe(service: &ServiceState) -> String {
 
     let mut text = format!("service {}\n", config.name);
     let lines: [(&str, Vec<String>); 6] = [
-        ("names", names), ("aliases", aliases),
+        ("names", names),
+        ("aliases", aliases),
         ("health", health),
         ("stay", stay),
         ("leave", leave),

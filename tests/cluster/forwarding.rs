@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
-use crate::common::cluster::{Cluster, Place, RECORD, SOON, ZONE, ovh, until};
+use crate::common::cluster::{Cluster, Node, Place, RECORD, SOON, ZONE, ovh, until};
 use crate::common::fake_ovh::{FakeOvh, Habits};
 use crate::common::forwarding::deploy::deploy_both;
 use crate::common::forwarding::{
@@ -362,7 +362,7 @@ fn only_a_node_with_a_quorum_is_followed() {
         stage.await_server(US, "eu");
 
         // It returns with the old decision, and finds no other node.
-        stage.cluster.nodes.iter_mut().for_each(|node| node.kill());
+        stage.cluster.nodes.iter_mut().for_each(Node::kill);
         stage.cluster.node(behind).start();
         until("us serves its own visitors", SOON, || {
             assert_eq!(stage.server_at(EU).unwrap(), "eu");

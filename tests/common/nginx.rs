@@ -74,7 +74,7 @@ pub fn write_chain_for(dir: &Path, hosts: &[&str], leaves: &[(&str, i64)]) {
     fs::write(dir.join("root.crt"), root.pem()).unwrap();
 
     for (name, days) in leaves {
-        let names = Vec::from_iter(hosts.iter().map(ToString::to_string));
+        let names: Vec<_> = hosts.iter().map(ToString::to_string).collect();
         let mut params = CertificateParams::new(names).unwrap();
         params.not_after =
             OffsetDateTime::now_utc() + time::Duration::days(*days) + Duration::from_hours(1);

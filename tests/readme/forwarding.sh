@@ -14,7 +14,8 @@ server {
     ssl_certificate web.crt;
     ssl_certificate_key web.key;
     # forwarding
-    location / {
+    location / { return 404; }
+    location ~ ^/(health)?\$ {
         if (-f /var/www/down) { return 503; }
         default_type application/json;
         return 200 '{"status":"UP","in":"$region"}';

@@ -16,8 +16,8 @@ use crate::site::{Asked, Site, Sites, http, with_request};
 use crate::{Checker, Found};
 use quorate_probe::{Reach, Visit};
 use quorate_rules::{
-    Access, Check, DomainName, Family, HttpCheck, Probe, RecordType, RecordValue, RegionName, Service, Target,
-    Tls,
+    Access, Check, DomainName, Family, HttpCheck, Probe, RecordType, RecordValue, RegionName,
+    Service, Target, Tls,
 };
 
 /// How many requests of one service are under way at a time.
@@ -146,11 +146,14 @@ fn own_names(service: &Service) -> impl Iterator<Item = &DomainName> {
 pub fn visitors_alias(service: &Service) -> Option<String> {
     let is_own = |host: &str| {
         let is_covered = |parent| host.ends_with(&format!(".{parent}"));
-        own_names(service).any(|name| name.as_str() == host || name.wildcard_parent().is_some_and(is_covered))
+        own_names(service)
+            .any(|name| name.as_str() == host || name.wildcard_parent().is_some_and(is_covered))
     };
     let probes = service.regions.iter().flat_map(|region| &region.probes);
     let mut hosts: BTreeSet<_> = probes.filter_map(http).map(host_name).collect();
-    hosts.pop_first()?.filter(|host| hosts.is_empty() && !is_own(host))
+    hosts
+        .pop_first()?
+        .filter(|host| hosts.is_empty() && !is_own(host))
 }
 
 /// The name in the probe's `host`.

@@ -143,8 +143,8 @@ impl ClusterState {
         let Some(target) = targets.find(|target| Some(&target.name) == left.as_ref()) else {
             return Duration::ZERO;
         };
-        let cached = target.times.iter().filter(|span| span.contains(&decided));
-        let until_now: Spans = cached.map(|span| decided..span.end.min(now)).collect();
+        let stay = target.times.iter().filter(|span| span.contains(&decided));
+        let until_now: Spans = stay.map(|span| decided..span.end.min(now)).collect();
         let seen = target.forwarded.intersection(&until_now);
         Duration::from_millis(seen.iter().map(|span| span.end - span.start).sum())
     }

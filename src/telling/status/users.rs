@@ -39,9 +39,7 @@ impl ClusterState {
         if !are_answers_known(service) || !self.is_answered(service, &TargetName::region(name)) {
             return Harm::default();
         }
-        let has_visitors = |target: &TargetName| {
-            self.is_answered(service, target) && !self.is_forwarded(service, target)
-        };
+        let has_visitors = |target: &TargetName| self.has_visitors(service, target);
         let dead = self.placer(service).dead_servers(region).into_iter();
         let dead_servers: Vec<_> = dead
             .filter(|address| has_visitors(&TargetName::server(name, *address)))
@@ -87,6 +85,11 @@ impl ClusterState {
             dead.contains(address) && !service.serves(&TargetName::server(&region.name, *address))
         });
         spare
+    }
+
+    /// Whether DNS sends users to the target, and it is not seen to forward them.
+    pub(crate) fn has_visitors(&self, service: &ServiceState, target: &TargetName) -> bool {
+        self.is_answered(service, target) && !self.is_forwarded(service, target)
     }
 
     /// Whether a nameserver may answer the target now. What resolvers have cached does not count: nobody can change that.

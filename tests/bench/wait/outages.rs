@@ -82,9 +82,10 @@ pub fn measure(table: &mut Table, rounds: u32) {
         .iter()
         .filter_map(|name| name.service.clone())
         .collect();
-    let start =
-        |(case, (_, front, ..))| stage.regions(case, front, "keepalive_timeout 0;", &services[0].1);
-    let mut regions: Vec<_> = (0..).zip(CASES).map(start).collect();
+    let mut regions = vec![];
+    for (case, (_, front, ..)) in (0..).zip(CASES) {
+        regions.push(stage.regions(case, front, "keepalive_timeout 0;", &services[0].1));
+    }
     stage.apply(&services);
 
     let of_gdnsd = names.iter().filter(|name| name.dns == Dns::Gdnsd);

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::{Dns, Stage, addresses};
-use crate::common::cluster::ZONE;
+use crate::common::cluster::{Node, ZONE};
 use crate::common::forwarding::Front;
 use crate::table::Table;
 
@@ -48,6 +48,6 @@ pub fn measure(table: &mut Table, rounds: u32) {
                 );
             }
         }
-        stage.cluster.nodes.iter_mut().for_each(|node| node.kill());
+        stage.cluster.nodes.iter_mut().for_each(Node::kill);
     }
 }

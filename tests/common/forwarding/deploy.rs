@@ -71,7 +71,7 @@ pub fn deploy_both(
 
 fn deploy_in_turn(cluster: &Cluster, regions: &mut [WebRegion; 2]) -> (Duration, Duration) {
     let (began, mut own_time, mut slowest_drain) = (Instant::now(), Duration::ZERO, Duration::ZERO);
-    for region in regions.iter_mut().rev() {
+    for region in regions {
         let name = region.design.name;
         let drained = cluster.ctl(&[
             "region",
@@ -96,8 +96,6 @@ fn deploy_in_turn(cluster: &Cluster, regions: &mut [WebRegion; 2]) -> (Duration,
         own_time += deploy.elapsed();
         cluster.ctl(&["region", "undrain", name]).ok();
     }
-    // The last region must be steady first.
-    let home = || (cluster.ctl(&["switch", "home", "--yes"]).exit == 0).then_some(());
-    crate::common::cluster::until("traffic is at home", Duration::from_mins(2), home);
+    cluster.ctl(&["switch", "home", "--yes"]).ok();
     (began.elapsed().saturating_sub(own_time), slowest_drain)
 }

@@ -53,11 +53,17 @@ fn describe(service: &Service, record: &Record, publication: Duration) -> String
         human_duration(wait)
     );
     let Some(label) = name.as_str().strip_suffix(&format!(".{zone}")) else {
-        return text + &format!("{name} cannot be a CNAME: for a shorter wait, move its zone to a quicker provider\n");
+        return text
+            + &format!(
+                "{name} cannot be a CNAME: for a shorter wait, move its zone to a quicker provider\n"
+            );
     };
 
     let subzone = format!("ha.{zone}");
-    let _ = writeln!(text, "for a shorter wait, create the zone {subzone} at a quicker provider, such as Route 53 or Azure, with:");
+    let _ = writeln!(
+        text,
+        "for a shorter wait, create the zone {subzone} at a quicker provider, such as Route 53 or Azure, with:"
+    );
     let first = service.regions.iter().take(1);
     for (rtype, values) in first.flat_map(|region| &region.values) {
         for value in values {
@@ -75,7 +81,11 @@ mod tests {
     use super::*;
 
     fn advice_for(name: &str) -> String {
-        let region = |name, address| format!("[[region]]\nname = '{name}'\nvalues = {{ A = ['{address}'] }}\nprobe = {{ tcp = '{address}:443' }}\n");
+        let region = |name, address| {
+            format!(
+                "[[region]]\nname = '{name}'\nvalues = {{ A = ['{address}'] }}\nprobe = {{ tcp = '{address}:443' }}\n"
+            )
+        };
         let file = format!(
             "name = 'app'\nrecord = {{ provider = 'main', zone = 'example.com', name = '{name}', type = 'A', ttl = 60 }}\n{}{}",
             region("eu", "203.0.113.10"),
@@ -101,6 +111,9 @@ mod tests {
     #[test]
     fn the_apex_gets_no_cname() {
         let text = advice_for("@");
-        assert!(text.contains("example.com cannot be a CNAME") && !text.contains(" IN "), "{text}");
+        assert!(
+            text.contains("example.com cannot be a CNAME") && !text.contains(" IN "),
+            "{text}"
+        );
     }
 }

@@ -64,7 +64,7 @@ fn stopped_early(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
             .find_map(|(target, down_since, drain)| {
                 let is_after_drain = drain?.since.at < down_since?;
                 let left = state.time_in_caches(survey.name, &target)?;
-                is_after_drain.then_some((target, left))
+                (is_after_drain && !state.is_forwarded(service, &target)).then_some((target, left))
             })?;
 
     let text = format!(
@@ -210,7 +210,7 @@ impl ClusterState {
     pub(crate) fn is_set_aside(&self, service: &ServiceState, region: &RegionName) -> bool {
         service.is_out_of_service(region)
             && !service.has_traffic(region)
-            && !self.is_answered(service, &TargetName::region(region))
+            && !self.has_visitors(service, &TargetName::region(region))
             && !Sabotage::RingForDrained.active()
     }
 

@@ -5,5 +5,6 @@ mod dated;
 mod deploys;
 mod downtime;
 mod figures;
+mod forwarding;
 mod messages;
 pub mod world;
