@@ -720,7 +720,7 @@ mod tests {
 
     #[test]
     fn the_length_is_called_a_sum_only_while_all_waves_are_known() {
-        let told = |relapses| {
+        let summary = |relapses| {
             let mut app = outage("app", 1, 90);
             app.relapses = relapses;
             app.first_relapses.push(Relapse::default());
@@ -729,8 +729,8 @@ mod tests {
                 ..Default::default()
             })
         };
-        assert!(told(1).contains("**2 waves**. Its length is their sum."));
-        assert!(told(8).contains("**9 waves**. Its length can include the time between them."));
+        assert!(summary(1).contains("**2 waves**. Its length is their sum."));
+        assert!(summary(8).contains("**9 waves**. Its length can include the time between them."));
     }
 
     #[test]

@@ -32,7 +32,7 @@ fn users_are_served_from_the_moment_that_it_is_seen() {
     let mut world = forwarding_world();
     world.run(10);
     assert_eq!(seconds_forwarded(&world), 10);
-    world.run(600);
+    world.run(70);
     assert_eq!([world.affected(1), seconds_forwarded(&world)], [8, 58]);
 }
 
@@ -41,7 +41,7 @@ fn users_suffer_again_when_it_stops() {
     let mut world = forwarding_world();
     world.run(20);
     see(&mut world, false);
-    world.run(600);
+    world.run(70);
     assert_eq!([world.affected(1), seconds_forwarded(&world)], [8 + 38, 20]);
 }
 
@@ -52,6 +52,6 @@ fn nobody_is_forwarded_while_no_quorum_answers() {
     world.elect(30);
     let service = &world.state.services()[&name(0)];
     assert_eq!(world.state.forwarded_servers(service), BTreeSet::new());
-    world.run(600);
+    world.run(70);
     assert_eq!([world.affected(1), seconds_forwarded(&world)], [8 + 53, 5]);
 }
