@@ -56,14 +56,21 @@ impl Ssh {
 
         let output = master.stdout.take().ok_or("ssh has no output")?;
         let mut lines = BufReader::new(output).split(b'\n');
+        // cloud-init refuses root there, after the login has succeeded.
+        let mut last_words = vec![];
         while let Ok(Some(line)) = lines.next_segment().await
             && !line.ends_with(GREETING.as_bytes())
-        {}
+        {
+            if !line.trim_ascii().is_empty() {
+                last_words = line;
+            }
+        }
         let Ok(Some(user)) = lines.next_segment().await else {
             let mut complaint = String::new();
             if let Some(stderr) = &mut master.stderr {
                 let _ = stderr.read_to_string(&mut complaint).await;
             }
+            complaint += &String::from_utf8_lossy(&last_words);
             return Err(excerpt(&complaint));
         };
         Ok(Self {

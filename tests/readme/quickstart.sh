@@ -24,6 +24,14 @@ plan_with_other_providers() {
     done
 }
 
+# An image with cloud-init lets root log in, and then only names the user to take.
+root_is_refused_with_the_reason() {
+    cp "$scratch/user-key.pub" "$scratch/plain-key.pub"
+    sed -i "s/^/command=\"echo Please login as debian.; echo; exit 142\" /" "$scratch/user-key.pub"
+    refused 'a machine that refuses root' 5 'Please login as debian.' "$create --yes"
+    mv "$scratch/plain-key.pub" "$scratch/user-key.pub"
+}
+
 follow_quickstart() {
     follow install.md 'cluster create'
     check 'Git ignores the secrets' <<< 'grep -Fx /quorate.key .gitignore && grep -Fx /slack-url.txt .gitignore'
@@ -58,4 +66,5 @@ use_real_ssh 198.51.100.14 203.0.113.15
 follow install.md install.sh 'scp '
 try_it
 plan_with_other_providers
+root_is_refused_with_the_reason
 follow_quickstart

@@ -26,6 +26,7 @@ else
 JSON
     )
 fi
+# Every release of Laravel 9 to 11 has an advisory, so Composer 2.9 would refuse them. This application serves only the tests.
 cat > "$app/composer.json" <<JSON
 {
     "name": "quorate/test-app",
@@ -34,6 +35,7 @@ cat > "$app/composer.json" <<JSON
     ],
     "require": { $require "quorate/laravel": "^1.0" },
 $replace
+    "config": { "audit": { "block-insecure": false } },
     "autoload": { "psr-4": { "App\\\\": "app/" } }
 }
 JSON
