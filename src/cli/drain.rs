@@ -29,7 +29,7 @@ pub struct Options {
     /// Only show the plan
     #[arg(long)]
     dry_run: bool,
-    /// Wait until the application there has no visitors: they are forwarded, or DNS caches have followed
+    /// Wait until the application there gets no new visitors: they are forwarded, or DNS caches have followed
     #[arg(long, conflicts_with = "dry_run")]
     until_idle: bool,
     /// How long to follow the progress. The drain goes on without this command
@@ -350,7 +350,8 @@ fn describe(target: &Target, drain: &v1::Drain) -> String {
     let mut text = match staying.len() {
         0 if !drain.forwarded.is_empty() => {
             let visitors = if drain.is_idle {
-                "its application has no visitors, because its web servers forward them".to_owned()
+                "its application gets no new visitors, because its web servers forward them"
+                    .to_owned()
             } else {
                 format!(
                     "its web servers forward only {}, and other visitors STILL reach its application",

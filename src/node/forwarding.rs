@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::sync::Semaphore;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Node;
 use quorate_api::cluster::Proposer;
-use quorate_rules::{Epoch, Service, ServiceName};
+use quorate_rules::{Epoch, Service, ServiceName, millis};
 use quorate_setup_checks::Hop;
 use quorate_telling::ClusterState;
 
 /// The first request of a round may arrive just before the web server has the decision.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const INTERVAL: Duration = Duration::from_secs(2);
 /// The least time between two looks at all services.
 const LOOK_STEP: Duration = Duration::from_millis(50);
 const SERVERS_AT_ONCE: usize = 64;
@@ -26,9 +26,25 @@ const SERVERS_AT_ONCE: usize = 64;
 /// A watch begins again when this changes.
 type Duty = (Epoch, BTreeSet<IpAddr>);
 
+/// All services are checked together. So when a server of many stops forwarding, the first alert names them all.
+struct Rounds {
+    turns: Semaphore,
+    began: Instant,
+}
+
+impl Rounds {
+    async fn next(&self) {
+        let past = millis(self.began.elapsed()) % millis(INTERVAL);
+        sleep(INTERVAL.saturating_sub(Duration::from_millis(past))).await;
+    }
+}
+
 impl Node {
     pub(super) async fn watch_forwarding(self: Arc<Self>) {
-        let turns = Arc::new(Semaphore::new(SERVERS_AT_ONCE));
+        let rounds = Arc::new(Rounds {
+            turns: Semaphore::new(SERVERS_AT_ONCE),
+            began: Instant::now(),
+        });
         let mut watches: BTreeMap<ServiceName, (Duty, AbortOnDropHandle<()>)> = BTreeMap::new();
         let mut applied = self.raft.applied();
         while applied.changed().await.is_ok() {
@@ -44,7 +60,7 @@ impl Node {
                 watches.entry(name.clone()).or_insert_with(|| {
                     let watch = self
                         .clone()
-                        .watch_servers(name, duty.1.clone(), turns.clone());
+                        .watch_servers(name, duty.1.clone(), rounds.clone());
                     (duty, AbortOnDropHandle::new(tokio::spawn(watch)))
                 });
             }
@@ -56,13 +72,13 @@ impl Node {
         self: Arc<Self>,
         name: ServiceName,
         servers: BTreeSet<IpAddr>,
-        turns: Arc<Semaphore>,
+        rounds: Arc<Rounds>,
     ) {
         let mut pause = FIRST_PAUSE;
         while let Some(service) = self.raft.with_state(|state| state.services().shared(&name)) {
             let mut checks = vec![];
             for address in &servers {
-                checks.push(self.seen_forwarding(service.config(), *address, &turns));
+                checks.push(self.seen_forwarding(service.config(), *address, &rounds.turns));
             }
             let seen: BTreeSet<_> = join_all(checks).await.into_iter().flatten().collect();
             let news = self.raft.with_machine(|state: &ClusterState| {
@@ -73,11 +89,13 @@ impl Node {
                 let _ = self.propose(action).await;
             }
 
-            if seen == servers {
-                pause = LONGEST_PAUSE;
+            if seen == servers || pause >= INTERVAL {
+                pause = INTERVAL;
+                rounds.next().await;
+            } else {
+                sleep(pause).await;
+                pause *= 2;
             }
-            sleep(pause).await;
-            pause = LONGEST_PAUSE.min(pause * 2);
         }
     }
 

@@ -388,6 +388,16 @@ fn a_hop_without_a_valid_certificate_is_never_taken_and_the_drill_says_so() {
             stage.drill().to_string().contains(&trouble).then_some(())
         });
         assert_eq!(stage.server_at(US).unwrap(), "us");
+        let file = stage.cluster.dir().join("app.toml");
+        let applied = stage
+            .cluster
+            .ctl(&["service", "apply", "--dry-run", file.to_str().unwrap()]);
+        assert!(
+            applied
+                .ok()
+                .to_string()
+                .contains("forwarding does not work")
+        );
     });
 }
 

@@ -67,7 +67,7 @@ final class ForwardingTest extends TestCase
         $own = "eu 203.0.113.10 us 198.51.100.20\n";
 
         return [
-            'the default' => [$own, '', 'ok       forwarding: Of the other regions, only 203.0.113.10, 198.51.100.20 may'],
+            'the default' => [$own, '', 'ok       forwarding: Only the servers of your regions, 203.0.113.10, 198.51.100.20, may'],
             'trust in everybody' => [$own, '*', 'problem  forwarding: Anybody can choose'],
             'no word from nginx' => ['', '', 'has no service with this region'],
         ];

@@ -61,25 +61,32 @@ pub(super) async fn rehearse(
     }
 }
 
-/// Whether the region would forward the service of a file. Its web servers may not know a new name yet.
+/// Whether the region would forward the service of a file, or else why not. `None` if nobody has set that up.
 pub(super) async fn would_work(
     cluster: &dyn Cluster,
     service: &Service,
     active: Option<&RegionName>,
-) -> bool {
-    let from = active
-        .and_then(|name| service.region(name))
-        .or(service.regions.first());
-    let to = service.regions.iter().find(|region| Some(*region) != from);
-    let checker = cluster.setup_checker().filter(|_| cluster.has_forwarders());
-    let (Some(checker), Some(from), Some(to)) = (checker, from, to) else {
-        return false;
-    };
+) -> Option<Result<(), Finding>> {
+    let from = active.and_then(|name| service.region(name));
+    let from = from.or(service.regions.first())?;
+    let to = service.regions.iter().find(|region| *region != from)?;
+    let checker = cluster
+        .setup_checker()
+        .filter(|_| cluster.has_forwarders())?;
     let tried = checker
         .try_hops(service, Hop::between(service, from, to))
         .await;
-    let is_ready = |result: &HopResult| result.serves() || *result == HopResult::UnknownName;
-    !tried.is_empty() && tried.iter().all(|(_, result)| is_ready(result))
+    tried.iter().find(|(_, result)| result.is_set_up())?;
+
+    // The web servers learn a new name only when its file is applied.
+    let mut troubles = tried
+        .iter()
+        .filter(|(_, result)| !result.serves() && *result != HopResult::UnknownName);
+    Some(
+        troubles
+            .find_map(|(hop, result)| describe_trouble(hop, result))
+            .map_or(Ok(()), Err),
+    )
 }
 
 fn describe_trouble(hop: &Hop, result: &HopResult) -> Option<Finding> {
@@ -97,7 +104,7 @@ fn describe_trouble(hop: &Hop, result: &HopResult) -> Option<Finding> {
         ),
         HopResult::Unreachable => (
             format!("{from} gets no connection to {to} with a valid certificate for {name}"),
-            "open the port between the regions, and read the error log of the first web server",
+            "the error log of the first web server says which. Open the port between the regions, or name your own authority with `--hop-ca`",
         ),
         HopResult::NoAnswer => (
             format!("the web server at {from} has no answer of a node"),

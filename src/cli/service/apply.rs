@@ -4,6 +4,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter::once;
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
@@ -142,6 +143,8 @@ struct Run<'a> {
     /// The services that lose their files.
     pruned: Vec<String>,
     brevity: Brevity,
+    /// The waits that were shown. A service that stays as it is does not repeat one.
+    shown_waits: Mutex<BTreeSet<String>>,
 }
 
 /// Of what there are too many to show each.
@@ -188,6 +191,7 @@ pub(super) async fn run(
     };
     let run = Run {
         brevity: Brevity::new(sources.len(), pruned.len()),
+        shown_waits: Mutex::default(),
         present,
         pruned,
         arguments,
@@ -677,7 +681,7 @@ impl Run<'_> {
         };
         let has_news = !(preview.changes.is_empty() && warnings.is_empty() && settings.is_empty())
             || preview.consequences.is_some()
-            || preview.failover_time.is_some();
+            || self.has_new_wait(&preview);
         let is_shown = if self.brevity.of_files {
             preview::needs_attention(&preview) || !settings.is_empty()
         } else {
@@ -693,6 +697,17 @@ impl Run<'_> {
             applied: false,
             preview,
             settings,
+        })
+    }
+
+    fn has_new_wait(&self, preview: &PreviewServiceResponse) -> bool {
+        let mut shown = self
+            .shown_waits
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let mut wait = preview.failover_time.iter();
+        wait.any(|wait| {
+            shown.insert(wait.detail.clone()) || preview.result() != ApplyResult::Unchanged
         })
     }
 

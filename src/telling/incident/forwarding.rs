@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_rules::{Action, ENDLESS, ServiceState, Spans, Switch, TargetName, millis};
+use quorate_rules::{Action, ENDLESS, RegionName, ServiceState, Spans, Switch, TargetName, millis};
 
 use crate::incident::caches::{CachedTarget, Caches};
 use crate::state::ClusterState;
@@ -124,6 +124,29 @@ impl ClusterState {
         targets.any(|target| target.name == *name && target.is_forwarded())
     }
 
+    /// Whether a server of the region has forwarded its visitors since the last decision, and no longer does although it should.
+    pub(crate) fn has_stopped_forwarding(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> bool {
+        let Some(decided) = service.switches().next().map(|last| self.elapsed_at(last)) else {
+            return false;
+        };
+        self.cached_targets(service).any(|target| {
+            let ended = target.forwarded.last().map(|span| span.end);
+            target.name.region == *region
+                && ended.is_some_and(|ended| (decided + 1..ENDLESS).contains(&ended))
+                && service.should_forward(&target.name)
+        })
+    }
+
+    /// When a switch was decided.
+    pub(super) fn elapsed_at(&self, switch: &Switch) -> u64 {
+        let age = self.present_stamp().since(switch.authorised);
+        self.moment().elapsed.saturating_sub(millis(age))
+    }
+
     /// Whether all users reach the decision in effect, some of them only because they are forwarded.
     pub fn has_moved_by_forwarding(&self, service: &ServiceState) -> bool {
         let cached = self.cached_targets(service);
@@ -136,7 +159,7 @@ impl ClusterState {
     /// For how long the region that a switch left has been seen to forward the users who still got it.
     pub fn time_forwarded(&self, service: &ServiceState, switch: &Switch) -> Duration {
         let now = self.moment().elapsed;
-        let decided = now.saturating_sub(millis(self.present_stamp().since(switch.authorised)));
+        let decided = self.elapsed_at(switch);
         let left = switch.from.as_ref().map(TargetName::region);
         let caches = self.incidents.caches.get(&service.config().name);
         let mut targets = caches.into_iter().flat_map(|caches| &caches.targets);

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_rules::{
-    Action, ENDLESS, Record, RegionName, ServiceName, ServiceState, Switch, TargetName, millis,
+    Action, ENDLESS, Record, RegionName, ServiceName, ServiceState, Switch, TargetName,
 };
 
 use crate::state::ClusterState;
@@ -62,8 +62,7 @@ impl ClusterState {
             region: switch.from.clone()?,
             server: None,
         };
-        let age = self.present_stamp().since(switch.authorised);
-        let decided = self.moment().elapsed.saturating_sub(millis(age));
+        let decided = self.elapsed_at(switch);
         let caches = self.incidents.caches.get(&service.config().name)?;
         let times = caches.times_of(&target);
         let span = times.iter().find(|span| span.contains(&decided))?;

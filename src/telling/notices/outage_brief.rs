@@ -195,7 +195,11 @@ impl Outage<'_> {
         };
 
         let mut situation = self.situation();
-        if let Some(witnesses) = self.witnesses() {
+        let has_stopped =
+            |service: &&ServiceState| self.state.has_stopped_forwarding(service, region);
+        if self.services.iter().any(has_stopped) {
+            situation.users += &format!(" The web server in {region} has stopped forwarding them.");
+        } else if let Some(witnesses) = self.witnesses() {
             situation.users += &format!(" {witnesses}");
         }
         brief_of_situation(title, situation, &self.prospects)

@@ -38,7 +38,7 @@ final class ForwardingFindings
         } elseif ($distrusted !== []) {
             yield Finding::problem('forwarding', 'Visitors whom '.implode(', ', $distrusted).' forwards get that address. Put '.RestoreVisitor::class.' after TrustProxies in the global middleware.');
         } elseif (! $believesAll) {
-            yield Finding::ok('forwarding', 'Of the other regions, only '.implode(', ', $addresses).' may name the address of a visitor.');
+            yield Finding::ok('forwarding', 'Only the servers of your regions, '.implode(', ', $addresses).', may name the address of a visitor.');
         }
     }
 

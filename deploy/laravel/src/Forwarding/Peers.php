@@ -7,11 +7,13 @@ namespace Quorate\Laravel\Forwarding;
 /** The servers that may forward visitors to this one. nginx keeps them in a file, with a line of regions and addresses for each service. */
 final class Peers
 {
+    public const USUAL_DIRECTORY = '/etc/quorate-forwarding';
+
     public function __construct(private readonly string $directory, private readonly string $region) {}
 
     public function isSetUp(): bool
     {
-        return is_dir($this->directory);
+        return is_dir($this->directory) || ! in_array($this->directory, ['', self::USUAL_DIRECTORY], true);
     }
 
     public function file(): string

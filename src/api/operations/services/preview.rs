@@ -150,6 +150,13 @@ impl Plan {
                 .map(|why| format!("not protected: {why}")),
         );
         warnings.extend(cluster.call_limit_warnings(service));
+        if let Some(Err(trouble)) = &forwards {
+            warnings.push(format!(
+                "forwarding does not work: {}; see `quoratectl switch drill {}`",
+                trouble.detail, service.name
+            ));
+        }
+        let forwards = matches!(forwards, Some(Ok(())));
         let setup = setup?;
         let mut findings = self.findings(cluster.as_ref(), &answers).await;
         findings.extend(setup);

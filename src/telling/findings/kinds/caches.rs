@@ -11,7 +11,11 @@ use crate::findings::survey::Survey;
 use crate::state::ClusterState;
 use crate::status::users::Harm;
 
-pub(super) const KINDS: &[FindingKind] = &[FindingKind::CACHED, FindingKind::FORWARDED];
+pub(super) const KINDS: &[FindingKind] = &[
+    FindingKind::CACHED,
+    FindingKind::FORWARDED,
+    FindingKind::NOT_FORWARDED,
+];
 
 impl FindingKind {
     pub const CACHED: Self = Self(&Kind {
@@ -31,6 +35,24 @@ impl FindingKind {
             "A web server forwards the users who still get its address",
         )
     });
+
+    pub const NOT_FORWARDED: Self = Self(&Kind {
+        in_region: Some(|survey, region| Vec::from_iter(not_forwarded(survey, &region.name))),
+        ..Kind::new(
+            "not-forwarded",
+            Condition::Warning,
+            "A web server has stopped forwarding, and users still get its address",
+        )
+    });
+}
+
+fn not_forwarded(survey: &Survey<'_>, region: &RegionName) -> Option<Finding> {
+    let has_stopped = survey.state.has_stopped_forwarding(survey.service, region);
+    has_stopped.then(|| {
+        let text = format!("a web server of {region} has stopped forwarding its visitors");
+        let finding = survey.finding(FindingKind::NOT_FORWARDED, region.as_str(), text);
+        finding.because("see whether it runs, and read its error log".to_owned())
+    })
 }
 
 fn forwarded(survey: &Survey<'_>, region: &Region) -> Option<Finding> {
