@@ -216,6 +216,11 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether a swing through four targets counts when the first of them dies again.
+    pub(crate) fn knows_long_swings(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether web servers may forward their visitors. The probes of earlier nodes would be forwarded too.
     pub fn allows_forwarding(self) -> bool {
         self >= Self::V3

@@ -24,6 +24,8 @@ pub struct Alerts {
     /// When the status last said that users of the service suffer, and when that they do not.
     suffered_at: u64,
     served_at: u64,
+    /// Whether clients got something that fails at the last look.
+    was_failing: bool,
     /// Each with the time of its arrival.
     unjudged: Vec<(u64, Alert)>,
 }
@@ -36,6 +38,14 @@ impl Alerts {
         } else {
             self.served_at = case.now;
         }
+        // Forwarding can end the harm between two reads of the status.
+        if case.file.has("forwarding")
+            && case.health.dead.meets(case.answered())
+            && self.was_failing
+        {
+            self.suffered_at = case.now;
+        }
+        self.was_failing = !case.failing().is_empty();
 
         let own = case.notices.iter().filter(|it| it.app == Some(case.app));
         let own = own.filter_map(|it| Some((it.at, it.alert.clone()?)));

@@ -6,6 +6,8 @@ use crate::simulation::script::{Fault, Servers};
 
 /// A node that is cut off answers for 3 s, and a web server follows that for 5 s.
 const OLD_ANSWER: u64 = 8_000;
+/// A web server gives a silent node 4 s, and asks again after one more.
+const RETRY_TIME: u64 = 5_000;
 /// The leader checks every 2 s, and a check can take 3 s.
 const CHECK_TIME: u64 = 5_000;
 
@@ -63,7 +65,7 @@ fn time_to_forward(case: &Case<'_>, decided: Servers) -> Result<u64, Excuse> {
     )?;
     unless(case.had_edit(0), "somebody else wrote a record")?;
     unless(!case.sound().contains(decided), "the new region fails too")?;
-    case.time_to_see(Servers::NONE)
+    Ok(case.time_to_see(Servers::NONE)? + RETRY_TIME)
 }
 
 fn time_to_see_it(case: &Case<'_>, decided: Servers) -> Result<u64, Excuse> {

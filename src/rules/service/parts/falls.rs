@@ -17,6 +17,8 @@ const HOUR: Duration = Duration::from_hours(1);
 
 /// How often the wait of a server doubles. The others carry its traffic meanwhile, so it may wait longer than a region does.
 const DOUBLINGS: u32 = 5;
+/// So many other targets that collapse in turn are no coincidence.
+const LONG_ROUND: usize = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Fall {
@@ -130,7 +132,7 @@ impl Falls {
     /// A swing needs a target that has recovered without traffic, and has died of it again. Targets that die for good make none.
     ///
     /// A deploy that restarts servers in turn looks alike. But a restart closes the port, leaves the others alive, or comes once. So from version 2 on,
-    /// two targets must each have collapsed again.
+    /// two targets must each have collapsed again. From version 3 on, one is enough after [`LONG_ROUND`] others.
     pub fn swing(&self, memory: Duration, version: Version, now: LogTime) -> Option<Swing<'_>> {
         let recent = || self.0.iter().filter(|it| now <= it.at.after(memory));
         let under_load = || recent().filter(|it| it.is_under_load);
@@ -147,7 +149,15 @@ impl Falls {
                     && (is_relapse(&other) || !version.knows_restarts())
             })
         };
-        turns().filter(is_relapse).find(follows_other)?;
+        let ends_round = |fall: &&Fall| {
+            let earlier = turns().filter(|other| other.at < fall.at);
+            let others = earlier.filter(|other| other.target.is_apart_from(&fall.target));
+            let targets: BTreeSet<_> = others.map(|other| &other.target).collect();
+            version.knows_long_swings() && targets.len() >= LONG_ROUND
+        };
+        turns()
+            .filter(is_relapse)
+            .find(|fall| follows_other(fall) || ends_round(fall))?;
         Some(Swing {
             targets: under_load().map(|it| &it.target).collect(),
             first: under_load().next()?.at,
