@@ -50,8 +50,9 @@ struct Stage {
 }
 
 impl Stage {
-    fn start() -> Self {
-        let bind = DnsServer::bind(ZONE, &[]).expect("BIND");
+    /// BIND lets the nodes change these names.
+    fn start(labels: &[&str]) -> Self {
+        let bind = DnsServer::bind(ZONE, labels).expect("BIND");
         let fake = crate::block_on(FakeOvh::start(SLOW_ZONE));
         let slow = ovh(&fake).replace("provider.main", "provider.ovh");
         let place = Place {
@@ -78,7 +79,7 @@ impl Stage {
             update_zone(
                 self.bind.address(),
                 zone,
-                &format!("update add {label}.{zone} 5 A {eu}"),
+                &format!("update delete {label}.{zone} A\nupdate add {label}.{zone} 5 A {eu}"),
             );
             ("main", 5)
         };
@@ -150,9 +151,10 @@ pub fn measure(table: &mut Table, rounds: u32) {
         nix::unistd::geteuid().is_root() && are_programs_there(),
         "`wait` needs root, and its programs"
     );
+    outages::measure(table, rounds);
     throughput::measure(table, rounds);
     for (front, name) in [(Front::Nginx, "nginx"), (Front::Haproxy, "HAProxy")] {
-        let stage = Stage::start();
+        let stage = Stage::start(&[]);
         let service = stage.service("app", Dns::Ovh, 0);
         let mut regions = stage.regions(0, front, "", &service.1);
         stage.apply(&[service]);
@@ -182,5 +184,4 @@ pub fn measure(table: &mut Table, rounds: u32) {
             );
         }
     }
-    outages::measure(table, rounds);
 }

@@ -61,7 +61,12 @@ fn seconds(time: SystemTime) -> f64 {
 }
 
 pub fn measure(table: &mut Table, rounds: u32) {
-    let (stage, dir) = (Stage::start(), tempfile::tempdir().expect("a directory"));
+    let labels: Vec<_> = CASES
+        .iter()
+        .flat_map(|(prefix, ..)| (0..rounds).map(move |round| format!("{prefix}{round}")))
+        .collect();
+    let stage = Stage::start(&labels.iter().map(String::as_str).collect::<Vec<_>>());
+    let dir = tempfile::tempdir().expect("a directory");
     let mut names = vec![];
     for (case, (prefix, .., nameservers)) in (0..).zip(CASES) {
         for (dns, round) in nameservers

@@ -27,7 +27,7 @@ fn rate(case: u8, path: &str) -> f64 {
 }
 
 pub fn measure(table: &mut Table, rounds: u32) {
-    let mut stage = Stage::start();
+    let mut stage = Stage::start(&["app"]);
     let service = stage.service("app", Dns::Bind, 0);
     let _regions = [(0, Front::Nginx), (1, Front::Plain)]
         .map(|(case, front)| stage.regions(case, front, "", &service.1));
