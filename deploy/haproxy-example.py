@@ -3,8 +3,8 @@
 
 usage: haproxy-example.py HOST:PORT, HAProxy's runtime API, with one question of Quorate on standard input
 
-The record's name is the backend, and each region is one of its servers. The fence is an entry of the map in MAP. HAProxy forgets
-weights and fence when it restarts; Quorate then writes them again.
+The record's name is the backend, and each region is one of its servers. The marker (`fence`) is an entry of the map in MAP. HAProxy forgets
+weights and marker when it restarts; Quorate then writes them again.
 """
 
 import json

@@ -115,7 +115,7 @@
 //! | epoch | the number of a switch; each service counts its own |
 //! | incarnation | one life of the cluster. It ends when a person restores the cluster; terms and epochs then begin with a higher number |
 //! | intent | the committed log entry that authorises a switch |
-//! | fencing token | the cluster and epoch that wrote a record. The record's *fence* holds it: a TXT record, tag, metadata or comment |
+//! | fencing token | the cluster and epoch that wrote a record. The record's *fence* holds it: a TXT record, tag, metadata or comment. Users read *marker* |
 //! | fence, of a database | stopping the writes of an old primary |
 //! | provider | a DNS service or load balancer, and the code here that speaks to it |
 //! | late write | a write of a superseded switch that arrives after a newer one |
@@ -129,7 +129,7 @@
 //! | writer, watchdog | the region whose database has the newest data; the process that ties its writes to the lease |
 //! | roster, promise | the watchdogs of a service; a standby's word that it is not promoted for a while, which lets the primary write without the nodes |
 //! | drift | the provider answers something other than the committed state |
-//! | finding, notice | something that is wrong, with its cause and the next command; its beginning and end, sent to people |
+//! | finding, notice | something that is wrong, with its cause and the next command; its beginning and end, sent to people. Users read *alert* |
 //! | evidence | everything that a switch was based on |
 //! | log time | the cluster's clock, see below |
 //!

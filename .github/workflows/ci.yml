@@ -28,10 +28,6 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # Debian 12 has Node 18, and Playwright needs 20.
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
       # For actionlint.
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -238,7 +238,7 @@ groups:
           or sum by (channel) (increase(quorate_notifications_total{result="refused"}[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "The channel {{ $labels.channel }} does not take the notices"
+          summary: "The channel {{ $labels.channel }} does not take the alerts"
           action: "quoratectl notify test"
       - alert: QuorateDiskFull
         expr: quorate_disk_free_bytes < 512 * 1024 * 1024

@@ -203,7 +203,7 @@ pub(super) async fn confirm_lease(
 
     // The quorum that confirmed the read may be one of lost nodes, beside a restored cluster.
     if !cluster.wait_for_fences(&reading.service).await {
-        let why = "this node has not read the service's fences yet";
+        let why = "this node has not read the service's markers yet";
         return Err(Refusal::Unknown(why.into()));
     }
     refuse_if_retired(cluster)?;

@@ -32,7 +32,7 @@ pub enum Retirement {
     )]
     Removed,
     #[error(
-        "the cluster was restored on other nodes, as the fence of {record} shows: ask those, and stop this node for good"
+        "the cluster was restored on other nodes, as the marker of {record} shows: ask those, and stop this node for good"
     )]
     Superseded { record: String },
 }

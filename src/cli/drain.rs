@@ -287,7 +287,7 @@ fn describe_progress(planned: usize, remaining: &[DrainedService]) -> String {
         .iter()
         .filter(|it| it.status() == DrainStatus::Moving);
     if let Some(why) = moving.find_map(|it| it.detail.as_ref()) {
-        line += &format!("; stalled, the cluster keeps trying: {why}");
+        line += &format!("; stuck, the cluster keeps trying: {why}");
     }
     line
 }

@@ -28,7 +28,7 @@ pub fn describe(finding: &StatusFinding) -> String {
     let label = match finding.kind.as_str() {
         "overload" => "OVERLOAD: ",
         "no-writes" => "NO WRITES: ",
-        "stuck" => "stalled: ",
+        "stuck" => "stuck: ",
         "drift" => "drift: ",
         "frozen" => "frozen: ",
         "observed" => "observe: ",

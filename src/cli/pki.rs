@@ -38,7 +38,7 @@ pub enum Command {
     Init {
         /// The directory; created if necessary
         dir: PathBuf,
-        /// The cluster's name, which is part of every fence
+        /// The cluster's name, which is part of every marker
         #[arg(long, value_name = "ID")]
         cluster: ClusterId,
         /// How long it is valid

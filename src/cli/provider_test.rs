@@ -20,7 +20,7 @@ use quorate_rules::{DomainName, millis};
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  quoratectl provider test main --zone example.com\n\n\
-    The leader creates quorate-test.ZONE and its fence, switches it, sends an outdated write, waits for the nameservers, and removes \
+    The leader creates quorate-test.ZONE and its marker, switches it, sends an outdated write, waits for the nameservers, and removes \
     both again. It touches no name that exists. Exit code 0: the provider works as Quorate expects. 3: it does not, or something is left."
 )]
 pub struct Arguments {
@@ -95,7 +95,7 @@ async fn ask_leader(
 
 fn lost(name: &str, failure: &Failure) -> Failure {
     let message = format!(
-        "the leader went away during the test, so {name} and its fence may be left: {}",
+        "the leader went away during the test, so {name} and its marker may be left: {}",
         failure.message
     );
     Failure::new(Exit::OutcomeUnknown, message)

@@ -252,7 +252,7 @@ fn next_step(status: &GetStatusResponse) -> Option<String> {
         (Some(command), _) => Some(format!("Next: {command}")),
         _ if !status.has_quorum => None,
         (None, Some(first)) => Some(format!(
-            "To rehearse a failover: quoratectl switch drill {}",
+            "To check a failover: quoratectl switch drill {}",
             first.service
         )),
         (None, None) => Some("Next: quoratectl help service init".to_owned()),

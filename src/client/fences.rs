@@ -20,9 +20,9 @@ pub async fn delete(
     let request = v1::DeleteFencesRequest {
         service: service.unwrap_or_default().to_owned(),
     };
-    screen.progress("deleting the fences")?;
+    screen.progress("deleting the markers")?;
     let mut messages = session.stream(request, Admin::delete_fences).await
-        .map_err(|failure| failure.hint("nothing was removed; without --delete-fences, the command goes on and leaves the fences"))?;
+        .map_err(|failure| failure.hint("nothing was removed; without --delete-fences, the command goes on and leaves the markers"))?;
     let mut fences = vec![];
     loop {
         match messages.message().await {
@@ -51,7 +51,7 @@ pub async fn delete(
 
 fn unfinished(exit: Exit, why: &str) -> Failure {
     let message = format!(
-        "not every fence was deleted, so nothing else was removed: {why}. Failover goes on, and the deleted fences return after {}",
+        "not every marker was deleted, so nothing else was removed: {why}. Failover goes on, and the deleted markers return after {}",
         human_duration(FENCE_ABSENCE)
     );
     Failure::new(exit, message)
@@ -63,7 +63,7 @@ pub fn with_status(fences: &[Fence], status: FenceStatus) -> impl Iterator<Item 
 }
 
 pub fn count(fences: usize) -> String {
-    format!("{fences} fence{}", if fences == 1 { "" } else { "s" })
+    format!("{fences} marker{}", if fences == 1 { "" } else { "s" })
 }
 
 /// A line for each fence, below one for each provider and reason.

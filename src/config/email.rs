@@ -15,7 +15,7 @@ const RECIPIENTS_LIMIT: usize = 20;
 ///
 /// | key | value | default | meaning |
 /// |---|---|---|---|
-/// | `server` | `HOST[:PORT]` | required | the [SMTP server](notices.md#e-mail). The default port is 587, or 465 with `tls = "implicit"` |
+/// | `server` | `HOST[:PORT]` | required | the [SMTP server](alerts.md#e-mail). The default port is 587, or 465 with `tls = "implicit"` |
 /// | `tls` | `"starttls"` or `"implicit"` | `"implicit"` on port 465, otherwise `"starttls"` | TLS cannot be turned off |
 /// | `ca` | path | the system's CAs | PEM with the only CAs to trust |
 /// | `user` | text | none | the SMTP login |

@@ -192,7 +192,7 @@ pub fn read_text(path: &Path) -> Result<String, ConfigError> {
 /// | `control` | [tables](#control) | none, with a warning | checks of the node's own network |
 /// | `probes` | [table](#probes) | | what probes may reach, and their credentials |
 /// | `provider` | [named tables](#providername) | none | DNS providers |
-/// | `notify` | [named tables](#notifyname) | none | channels for notices |
+/// | `notify` | [named tables](#notifyname) | none | channels for alerts |
 /// | `action` | [named tables](#actionname) | none | programs and requests for steps, gates and guards |
 /// | `dynamodb` | [table](#dynamodb) | | access to DynamoDB |
 /// | `history` | [table](#history) | | the recording for `history replay` |
@@ -329,7 +329,7 @@ fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
 ///
 /// | key | value | default | meaning |
 /// |---|---|---|---|
-/// | `cluster` | name | required | the same on all nodes. Every fence contains it |
+/// | `cluster` | name | required | the same on all nodes. Every [marker](guarantees.md#the-marker) contains it |
 /// | `id` | 1 or more | required | unique in the cluster. Never reuse an id |
 /// | `site` | name | required | where the node runs. Each site has one vote |
 /// | `data` | path | required | the data directory |

@@ -22,13 +22,13 @@ pub(super) fn all(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Ch
 
 /// # Node file: `notify.NAME`
 ///
-/// Each table is a channel for [notices](notices.md). Use the same NAME on every node.
+/// Each table is a channel for [alerts](alerts.md). Use the same NAME on every node.
 ///
 /// | key | value | default | meaning |
 /// |---|---|---|---|
 /// | `type` | `"slack"`, `"pagerduty"`, `"ntfy"`, `"email"`, `"webhook"`, `"exec"` or `"heartbeat"` | required | see each type's keys below |
 /// | `topics` | list of [topics](findings.md) | all | the only topics that the channel gets |
-/// | `services` | list of [patterns](notices.md#alerts-by-service) | all | the only services whose notices the channel gets |
+/// | `services` | list of [patterns](alerts.md#alerts-by-service) | all | the only services whose alerts the channel gets |
 ///
 /// # Node file: `notify.NAME` of type `slack`
 ///
@@ -54,7 +54,7 @@ pub(super) fn all(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Ch
 ///
 /// | key | value | default | meaning |
 /// |---|---|---|---|
-/// | `url` | API URL | required | your endpoint, which gets [each notice as JSON](notices.md#your-own-endpoint) |
+/// | `url` | API URL | required | your endpoint, which gets [each alert as JSON](alerts.md#your-own-endpoint) |
 /// | `secret_file`, `secret_env` | secret | required | signs each call; 16 or more bytes |
 ///
 /// # Node file: `notify.NAME` of type `exec`
@@ -63,13 +63,13 @@ pub(super) fn all(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Ch
 /// |---|---|---|---|
 /// | `program` | path | required | a [program](security.md#programs-that-a-node-runs) that gets the text on standard input, and exits with 0 |
 /// | `arguments` | list of strings | none | the same for every call |
-/// | `for_chat` | boolean | `false` | `true` gives the program [short posts without markup](notices.md#telegram-teams-and-others) |
+/// | `for_chat` | boolean | `false` | `true` gives the program [short posts without markup](alerts.md#telegram-teams-and-others) |
 ///
 /// # Node file: `notify.NAME` of type `heartbeat`
 ///
 /// | key | value | default | meaning |
 /// |---|---|---|---|
-/// | `url_file`, `url_env` | secret | required | the API URL of a dead man's switch. It gets a GET every minute, and no notices |
+/// | `url_file`, `url_env` | secret | required | the API URL of a dead man's switch. It gets a GET every minute, and no alerts |
 fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ChannelConfig> {
     let kind = table.need("type");
     let url = || secret_url(table, environment);

@@ -100,7 +100,7 @@ fn judge_updates(
             Ok(fence) => fence,
             Err(text) => {
                 found.push(format!(
-                    "update {number} wrote `{text}`, which is not a fence (2)"
+                    "update {number} wrote `{text}`, which is not a marker (2)"
                 ));
                 continue;
             }

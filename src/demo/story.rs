@@ -474,7 +474,7 @@ impl Story {
         for (i, update) in updates.iter().enumerate().skip(self.printed_updates) {
             let epoch = fence(update, RECORD).ok().map(|fence| fence.epoch.0);
             let after =
-                epoch.map_or_else(|| "no fence".to_owned(), |epoch| format!("epoch {epoch}"));
+                epoch.map_or_else(|| "no marker".to_owned(), |epoch| format!("epoch {epoch}"));
             let code = format!("{:?}", update.outcome).to_uppercase();
             let values = values(update, RECORD);
             let text = if update.outcome == ResponseCode::NoError {

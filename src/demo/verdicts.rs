@@ -187,7 +187,7 @@ pub fn print_changes(
         output.event(
             at,
             Kind::Switch,
-            &format!("epoch {epoch} is stalled: {}", after.stalled()),
+            &format!("epoch {epoch} is stuck: {}", after.stalled()),
             &fields,
         )?;
     }

@@ -301,7 +301,7 @@ impl RecordInspection<'_> {
             }
             FenceReading::Unreadable(texts) => Finding::fail(
                 subject::FENCE,
-                format!("{place} is not a fence: {}", clip(&texts.join(" | "), 100)),
+                format!("{place} is not a marker: {}", clip(&texts.join(" | "), 100)),
                 "delete it if nobody needs it",
             ),
         }

@@ -335,7 +335,7 @@ async fn the_record_is_compared_with_the_state() {
             "fence",
             |found| found.fence = FenceReading::Unreadable(vec!["x".into()]),
             RuleOutcome::Fail,
-            "is not a fence: x",
+            "is not a marker: x",
         ),
         (
             "write",

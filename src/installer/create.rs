@@ -43,7 +43,7 @@ pub struct Arguments {
     hosts: Vec<AtSite>,
     #[command(flatten)]
     shared: SharedOptions,
-    /// A channel for notices, written like --provider: slack url=@FILE
+    /// A channel for alerts, written like --provider: slack url=@FILE
     #[arg(long, num_args = 1.., value_name = "WORD")]
     notify: Vec<String>,
     /// A name that you will protect; the provider is checked with it
@@ -51,7 +51,7 @@ pub struct Arguments {
     record: Option<DomainName>,
     #[command(flatten)]
     lookup: LookupOptions,
-    /// The cluster's name, which is part of every fence
+    /// The cluster's name, which is part of every marker
     #[arg(long, default_value = "prod")]
     name: ClusterId,
     /// Where the nodes reach one, if not where ssh does

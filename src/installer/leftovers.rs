@@ -106,15 +106,15 @@ fn describe_traffic(traffic: &[FinalTraffic]) -> String {
 
 fn describe_fences(all: &[v1::Fence], deletes: bool) -> String {
     let heading = if deletes {
-        "These fences of Quorate are deleted:"
+        "These markers of Quorate are deleted:"
     } else {
-        "These fences of Quorate stay, unless you have them deleted (--delete-fences). They keep another cluster from the records:"
+        "These markers of Quorate stay, unless you have them deleted (--delete-fences). They keep another cluster from the records:"
     };
     let sections = [
         (FenceStatus::Deletable, heading),
         (
             FenceStatus::Stays,
-            "These fences of Quorate stay, and only you can delete them:",
+            "These markers of Quorate stay, and only you can delete them:",
         ),
     ];
     let mut text = String::new();

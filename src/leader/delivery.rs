@@ -370,7 +370,7 @@ impl<L: Log> Leader<L> {
                 backoff.shorten_to(URGENT_WRITE_PAUSE);
             }
             let wait = human_duration(backoff.put_off(retry_after));
-            warn!(%service, epoch = %fence.epoch, "switch stalled, next attempt in {wait}: {text}");
+            warn!(%service, epoch = %fence.epoch, "switch stuck, next attempt in {wait}: {text}");
             // In the same entry, and before the reports of records that are held.
             let place = Place::of(&assignment.records[0].record);
             reports.splice(0..0, self.declare_unsent(service, fence.epoch, &place));

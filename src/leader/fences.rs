@@ -90,10 +90,10 @@ impl<L: Log> Leader<L> {
             Err(error) => return Err(error),
         }
         if provider.read_fence(record).await? != FenceReading::Absent {
-            let why = "the fence is still there after its deletion".to_owned();
+            let why = "the marker is still there after its deletion".to_owned();
             return Err(ProviderError::Stale(why));
         }
-        info!(service = %name, %record, "the fence is deleted");
+        info!(service = %name, %record, "the marker is deleted");
         Ok(FenceOutcome::Gone)
     }
 

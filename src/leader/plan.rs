@@ -105,12 +105,12 @@ pub fn fence_conflict(
     }
     match found {
         FenceReading::Present(theirs) if theirs.cluster != ours.cluster => Some(format!(
-            "{record} belongs to cluster `{}` (its fence says epoch {}): remove {place} if that cluster is gone",
+            "{record} belongs to cluster `{}` (its marker says epoch {}): remove {place} if that cluster is gone",
             theirs.cluster, theirs.epoch,
         )),
         FenceReading::Present(theirs) if theirs.epoch.incarnation() > ours.epoch.incarnation() => {
             Some(format!(
-                "{record} belongs to the nodes on which this cluster was restored (its fence says epoch {}): stop this node for good, or \
+                "{record} belongs to the nodes on which this cluster was restored (its marker says epoch {}): stop this node for good, or \
              remove {place} if those are gone",
                 theirs.epoch,
             ))
@@ -118,7 +118,7 @@ pub fn fence_conflict(
         FenceReading::Unreadable(texts) => {
             let text = clip(&texts.join("`, `"), 120);
             Some(format!(
-                "{place} is not a fence: `{text}`; remove it if nobody needs it"
+                "{place} is not a marker: `{text}`; remove it if nobody needs it"
             ))
         }
         FenceReading::Present(_) | FenceReading::Absent => None,

@@ -307,12 +307,12 @@ pub fn compare(
         FenceReading::Present(theirs) if theirs != fence => {
             let conflict = fence_conflict(record, &found.fence, fence, fence_place);
             return SyncStatus::Drift(conflict.unwrap_or_else(|| {
-                format!("the fence of {record} says `{theirs}`, not `{fence}`")
+                format!("the marker of {record} says `{theirs}`, not `{fence}`")
             }));
         }
         FenceReading::Unreadable(_) => {
             return SyncStatus::Drift(format!(
-                "the fence of {record} was replaced by another text"
+                "the marker of {record} was replaced by another text"
             ));
         }
         FenceReading::Present(_) | FenceReading::Absent => {}
@@ -320,7 +320,7 @@ pub fn compare(
     match &found.rrset {
         None => SyncStatus::Outdated(format!("{record} is gone")),
         Some(found_rrset) if found_rrset == rrset && found.fence == FenceReading::Absent => {
-            SyncStatus::Outdated(format!("the fence of {record} is gone"))
+            SyncStatus::Outdated(format!("the marker of {record} is gone"))
         }
         Some(found) if found == rrset => SyncStatus::InSync,
         Some(found) if may_be_late_write && found.values != rrset.values => SyncStatus::Outdated(

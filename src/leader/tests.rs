@@ -468,14 +468,14 @@ async fn a_record_that_is_not_ours_is_reported_and_not_written() {
         (
             Some(0),
             FenceReading::Present(fence("other", 3)),
-            "belongs to cluster `other` (its fence says epoch 3)",
+            "belongs to cluster `other` (its marker says epoch 3)",
         ),
         (
             Some(0),
             FenceReading::Present(fence("prod", 1_766_440_123_000_001)),
             "on which this cluster was restored",
         ),
-        (Some(0), unreadable, "is not a fence: `hello`"),
+        (Some(0), unreadable, "is not a marker: `hello`"),
     ] {
         let world = World::new(found, fence_found, u32::MAX, Fault::Before);
         let said = |app: &ServiceState| format!("{:?} {:?}", app.error(), app.drift());

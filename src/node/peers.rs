@@ -259,7 +259,7 @@ impl PeerHandler for Node {
                 .live_leader()
                 .is_none_or(|(leader, _)| leader != from)
             {
-                let why = format!("node {from} does not lead, so it may not have notices sent");
+                let why = format!("node {from} does not lead, so it may not have alerts sent");
                 return Err(Status::permission_denied(why));
             }
             self.send_for_leader(request).await

@@ -378,7 +378,7 @@ impl Node {
                 warn!(
                     channel = channel.name,
                     notice = queue[0].text,
-                    "the channel refused a notice, and got a short one in its place: {why}"
+                    "the channel refused an alert, and got a short one in its place: {why}"
                 );
                 Ok(1)
             }

@@ -77,7 +77,7 @@ impl Message {
         let event = if self.is_over { "ended" } else { "began" };
         Self {
             text: format!(
-                "a notice `{}` {event}{about}, and this channel refused it: see `quoratectl verdict list`",
+                "an alert `{}` {event}{about}, and this channel refused it: see `quoratectl verdict list`",
                 self.topic
             ),
             brief: None,

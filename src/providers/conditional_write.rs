@@ -27,7 +27,7 @@ impl fmt::Display for Reading {
             None => f.write_str("nothing")?,
         }
         match &self.fence {
-            FenceReading::Absent => f.write_str(" without a fence"),
+            FenceReading::Absent => f.write_str(" without a marker"),
             FenceReading::Present(fence) => write!(f, " under `{fence}`"),
             FenceReading::Unreadable(texts) => {
                 write!(f, " under `{}`", excerpt(&texts.join(" | ")))
@@ -162,13 +162,13 @@ impl ConditionalWrite {
         if let Some(owner) = expected.fence.foreign_owner(&fence.cluster) {
             return refuse(
                 format!("{record} belongs to cluster `{owner}`"),
-                "if that cluster no longer exists, delete the fence",
+                "if that cluster no longer exists, delete the marker",
             );
         }
         match &expected.fence {
             FenceReading::Unreadable(texts) => refuse(
                 format!(
-                    "{} is no fence: {}",
+                    "{} is no marker: {}",
                     record.fence_place(),
                     excerpt(&texts.join(" | "))
                 ),
@@ -195,7 +195,7 @@ pub(super) fn require_fence(
         return Ok(());
     }
     Err(ProviderError::Stale(format!(
-        "the fence of {record} is not `{expected}` any more"
+        "the marker of {record} is not `{expected}` any more"
     )))
 }
 

@@ -82,7 +82,7 @@ pub fn check_apart(
                    }| Problem {
         path: Path::default().key("record").index(index),
         message: format!(
-            "service `{}` ({theirs}) already has {other_record}, and {record} would share its fence",
+            "service `{}` ({theirs}) already has {other_record}, and {record} would share its marker",
             other.name
         ),
         hint: Some("put both into one service, or remove one of them".to_owned()),

@@ -128,7 +128,7 @@ async fn a_record_of_another_service_is_refused_and_both_are_named() {
     );
     said.complains("twin.toml:2:");
     said.complains("service `app` (tests/fixtures/services/design.toml) already has app.example.com A at ovh-main");
-    said.complains("app.example.com AAAA at ovh-main would share its fence");
+    said.complains("app.example.com AAAA at ovh-main would share its marker");
     let json = run(&["service", "check", GOOD, &twin, "-o", "json"])
         .await
         .ends(8)

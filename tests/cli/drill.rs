@@ -99,7 +99,7 @@ async fn drill() {
     );
     assert!(
         said.out
-            .contains("rehearsed: app from eu-west-3 to us-east-1, as epoch 2"),
+            .contains("drill: app from eu-west-3 to us-east-1, as epoch 2"),
         "{}",
         said.out
     );
@@ -129,7 +129,7 @@ async fn drill() {
         );
     }
     for progress in [
-        "rehearsing a switch of app to us-east-1; nothing is written",
+        "checking a switch of app to us-east-1; nothing is written",
         "node 2 (paris) answered after 40 ms",
     ] {
         said.complains(progress);

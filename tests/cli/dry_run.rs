@@ -166,7 +166,7 @@ async fn a_large_prune_says_which_records_are_taken_over() {
     apply(&world, &files, "--yes").await.ends(0);
     let said = apply(&world, &[renamed()], "--dry-run").await.ends(0).out;
     for line in [
-        "! 60 services would be removed. Their records and fences stay in DNS",
+        "! 60 services would be removed. Their records and markers stay in DNS",
         "! 1 service would be removed. Other services take over their records, and jobs that need their leases stop: app\n",
     ] {
         assert!(said.contains(line), "{said}");

@@ -42,8 +42,8 @@ async fn another_node_delivers_what_the_leader_cannot() {
     fake.wait_for(CHAT, "Automatic switches are allowed again");
 
     cluster.ctl(&["freeze", "--reason", FORBIDDEN_WORD]).ok();
-    fake.wait_for(CHAT, "a notice `frozen` began");
-    fake.wait_for(PAGER, "trigger [e2e] ℹ a notice `frozen` began");
+    fake.wait_for(CHAT, "an alert `frozen` began");
+    fake.wait_for(PAGER, "trigger [e2e] ℹ an alert `frozen` began");
 
     for (node, expected) in [(1, "\u{fffd}backwards"), (2, "\\u202ebackwards")] {
         until("the log has the answer as text", SOON, || {

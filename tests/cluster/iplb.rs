@@ -171,6 +171,6 @@ async fn at_ovhs_load_balancer_where_others_work_too() {
     }
     let evidence: Value = cluster.ctl(&["switch", "show", "app", "2"]).ok().clone();
     let receipts = evidence["evidence"]["receipts"].to_string();
-    assert!(receipts.contains("publishes the fence"), "{receipts}");
+    assert!(receipts.contains("publishes the marker"), "{receipts}");
     cluster.check_switches(&["adopt", "failover", "manual"]);
 }

@@ -196,7 +196,7 @@ fn each_mistake_is_one_error() {
         (
             "name = \"app\"\ntype",
             "name = \"_quorate.app\"\ntype",
-            &["record[0].name: names with the label `_quorate` belong to the fences"],
+            &["record[0].name: names with the label `_quorate` belong to the markers"],
         ),
         (
             "name = \"us-east-1\"",

@@ -158,7 +158,7 @@ async fn a_switch_is_staged_checked_and_deployed() {
     assert!(
         receipt
             .0
-            .contains("task 7031 is done, task 7032 publishes the fence"),
+            .contains("task 7031 is done, task 7032 publishes the marker"),
         "{receipt:?}"
     );
     deployed_with(&fake, "web _quorate v=1 cluster=prod epoch=1 task=7031").await;
@@ -221,7 +221,7 @@ async fn a_name_that_needs_no_publication_gets_none() {
     fake.balancer(BALANCER, |balancer| balancer.names_count = false);
     let receipt = switch(&ovh, &["web-b"], 1).await.unwrap();
     assert!(
-        receipt.0.contains("the fence needs no publication"),
+        receipt.0.contains("the marker needs no publication"),
         "{receipt:?}"
     );
     assert_eq!(

@@ -292,7 +292,7 @@ async fn a_record_that_changed_since_the_read_is_left_alone() {
             "\"v=1 cluster=other epoch=9\"",
             "belongs to cluster `other`",
         ),
-        ("\"spf\"", "no fence: spf"),
+        ("\"spf\"", "no marker: spf"),
     ] {
         fake.restage(ZONE, before[1].id, target);
         let error = switch(&ovh, &www, &["192.0.2.66"], 10)

@@ -254,7 +254,7 @@ async fn impossible_writes_are_refused_before_anything_is_sent() {
         &["198.51.100.20"],
         8,
     );
-    assert!(permanent(unreachable.write(&unreadable).await).contains("no fence: spf"));
+    assert!(permanent(unreachable.write(&unreadable).await).contains("no marker: spf"));
     let empty = change(&www, reading(FenceReading::Absent), &[], 1);
     assert!(permanent(unreachable.write(&empty).await).contains("no value"));
     let newer = change(
@@ -539,7 +539,7 @@ async fn a_record_is_never_empty_and_never_mixed_while_it_moves() {
                     let reading = match provider.read(&www).await {
                         // The writes never pause. If one overlaps each round of a read, to refuse is right.
                         Err(ProviderError::Transient { message, .. })
-                            if message.contains("the fence changes faster") =>
+                            if message.contains("the marker changes faster") =>
                         {
                             continue;
                         }
@@ -553,7 +553,7 @@ async fn a_record_is_never_empty_and_never_mixed_while_it_moves() {
                     );
                     // Even epochs serve the second region: a reading never pairs a fence with the other's values.
                     let FenceReading::Present(fence) = reading.fence else {
-                        panic!("no fence")
+                        panic!("no marker")
                     };
                     assert_eq!(
                         reading.rrset.as_ref(),

@@ -1,4 +1,4 @@
-//! What the tests of `guide/notices.md` share: its text, and TLS for the servers that stand in for those that it names.
+//! What the tests of `guide/alerts.md` share: its text, and TLS for the servers that stand in for those that it names.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use tokio_rustls::TlsAcceptor;
 
 /// The guide's first block of code that contains `part`, with its files in `dir`.
 pub fn block(part: &str, dir: &Path) -> String {
-    let guide = crate::readme::read("deploy/guide/notices.md");
+    let guide = crate::readme::read("deploy/guide/alerts.md");
     let mut blocks = guide.split("```").skip(1).step_by(2);
     let block = blocks.find(|block| block.contains(part)).expect(part);
     let (_language, code) = block.split_once('\n').unwrap();

@@ -48,9 +48,8 @@ class Install(Case):
     def pretend(self, system, processor):
         self.stand_in("uname", f'if [ "$1" = -s ]; then echo {system}; else echo {processor}; fi')
 
-    def test_the_pages_have_the_line_with_the_address_of_the_manifest(self):
-        for page in ("README.md", "deploy/guide/install.md"):
-            self.assertTrue(LINE in (SOURCES / page).read_text(), page)
+    def test_the_guide_has_the_line_with_the_address_of_the_manifest(self):
+        self.assertIn(LINE, (SOURCES / "deploy/guide/install.md").read_text())
 
     def test_it_installs_twice_and_leaves_directories_as_they_are(self):
         self.prefix.mkdir(mode=0o700)

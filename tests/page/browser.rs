@@ -8,7 +8,8 @@ use std::process::{Command, Stdio};
 use crate::common::dns_server::available;
 use crate::common::npm;
 
-const PACKAGES: [&str; 2] = ["axe-core@4.14.1", "playwright-core@1.66.1"];
+/// Later releases of Playwright refuse the Node 18 of Debian 12.
+const PACKAGES: [&str; 2] = ["axe-core@4.14.1", "playwright-core@1.61.1"];
 
 /// Makes screenshots of these pages in `target/screenshots`, and returns what is wrong with the pages. The script
 /// says how it takes pages, and may ask for `stop`.

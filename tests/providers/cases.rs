@@ -178,7 +178,7 @@ pub async fn run(case: Case, bench: &Bench<'_>) -> Outcome {
             )
             .await
         }
-        Case::Occupied => occupied(bench, "in use", "no fence: in use").await,
+        Case::Occupied => occupied(bench, "in use", "no marker: in use").await,
         Case::NeverEmpty => never_empty(bench).await,
         Case::Misfit => misfit(bench).await,
         Case::CheckCost => super::check_cost::is_as_printed(bench).await,

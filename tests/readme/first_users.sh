@@ -132,7 +132,7 @@ outage_and_way_home() {
     dns_answers 203.0.113.10
     scheduler_runs_in eu
     switches_were 'adopt failover manual'
-    chat_lacks 'stalled|stuck|nameserver|users need'
+    chat_lacks 'stuck|nameserver|users need'
 }
 
 # Every process gets the new time, and every connection is made again. Nobody has touched the cluster.
@@ -193,5 +193,5 @@ outage_and_way_home
 three_years_later
 new_ca_during_an_outage
 all_nodes_are_lost
-chat_lacks 'stalled|users need'
+chat_lacks 'stuck|users need'
 cat "$scratch/chat"

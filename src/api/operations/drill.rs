@@ -74,7 +74,7 @@ impl Operations {
                 async |text: String| events.send(DrillEvent::Progress(text)).await.is_ok();
             let (leader, answered_by) = (cluster.leader_id(), cluster.node_id());
             let beginning = format!(
-                "rehearsing a switch of {service} to {}; nothing is written",
+                "checking a switch of {service} to {}; nothing is written",
                 intent.to
             );
             if !report_progress(beginning).await {

@@ -96,7 +96,7 @@ fn describe_trouble(hop: &Hop, result: &HopResult) -> Option<Finding> {
         HopResult::Works => return None,
         HopResult::Distrusted => (
             format!("{to} serves {name} for {from}, but does not believe its visitors' addresses"),
-            "give both the configuration of `quoratectl service forwarding`, and let the hop leave from an address of the service file",
+            "give both the configuration of `quoratectl service forwarding FILE --for nginx` (or haproxy), and let the hop leave from an address of the service file",
         ),
         HopResult::Fails(status) => (
             format!("{to} answers {status} to a request for {name} from {from}"),
@@ -122,7 +122,7 @@ fn describe_trouble(hop: &Hop, result: &HopResult) -> Option<Finding> {
         ),
         HopResult::Absent => (
             format!("{from} does not forward {name}, so its users wait for DNS"),
-            "include what `quoratectl service forwarding` prints",
+            "include what `quoratectl service forwarding FILE --for nginx` (or haproxy) prints",
         ),
         HopResult::Silent(why) => {
             let detail = format!("{from} does not say whether it forwards {name}: {why}");

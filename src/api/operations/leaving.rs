@@ -96,7 +96,7 @@ impl Operations {
         let look = |state: &ClusterState| state.version().number;
         let (version, _) = self.cluster.read(Consistency::Linearizable, look).await?;
         if !version.deletes_fences() {
-            let description = format!("no fence was deleted: {OLD_VERSION}");
+            let description = format!("no marker was deleted: {OLD_VERSION}");
             return Err(ClusterError::Forbidden {
                 reason: "VERSION",
                 description,

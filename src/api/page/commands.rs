@@ -143,7 +143,7 @@ pub(super) fn of_service(state: &ClusterState, service: &ServiceState) -> Vec<Co
         .remedy_if(is_blocked_by_freeze(state, service)),
     });
     commands.push(command(
-        "Rehearse a failover, without a change",
+        "Check a failover, without a change",
         format!("quoratectl switch drill {name}"),
     ));
     commands

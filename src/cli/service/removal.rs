@@ -44,7 +44,7 @@ enum Heritage {
 impl Heritage {
     fn describe(self) -> &'static str {
         match self {
-            Self::None => "Their records and fences stay in DNS, nobody moves them any more",
+            Self::None => "Their records and markers stay in DNS, nobody moves them any more",
             Self::Some => {
                 "Other services take over some of their records, nobody moves the rest any more"
             }
@@ -136,7 +136,7 @@ impl Removal {
         self.changes.retain(|change| change.subject != "fence");
         self.changes.push(ServiceChange {
             subject: "fence".to_owned(),
-            detail: "its fences are deleted, where the provider can do that".to_owned(),
+            detail: "its markers are deleted, where the provider can do that".to_owned(),
             confirm: true,
             ..ServiceChange::default()
         });

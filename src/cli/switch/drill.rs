@@ -13,7 +13,7 @@ use quorate_client::output::{Screen, ms, printable, table};
 use quorate_client::reports::{Step, final_report};
 use quorate_proto::v1::{self, DrillReport, Finding, RuleOutcome};
 
-/// What to rehearse.
+/// What the drill checks.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  quoratectl switch drill app\n  quoratectl switch drill app shop --to us-east-1\n  \
@@ -25,7 +25,7 @@ use quorate_proto::v1::{self, DrillReport, Finding, RuleOutcome};
 pub struct Arguments {
     #[command(flatten)]
     selection: Selection,
-    /// The region to rehearse [default: where a failover would go now]
+    /// The region to switch to [default: where a failover would go now]
     #[arg(long, value_name = "REGION")]
     to: Option<String>,
     /// Also list the checks that pass
@@ -68,7 +68,7 @@ async fn rehearse_each(
     let count = services.len();
     let mut drills = Drills::default();
     for (number, service) in (1..).zip(services) {
-        screen.progress(&format!("rehearsing {service}, {number} of {count}"))?;
+        screen.progress(&format!("checking {service}, {number} of {count}"))?;
         match rehearse(&service, to, Detail::Trouble, session, screen).await {
             Ok(report) => drills.reports.push(report),
             Err(error) if matches!(error.exit, Exit::Forbidden | Exit::Unreachable) => {
@@ -119,7 +119,7 @@ fn describe(report: &DrillReport, lists_all: bool) -> String {
         .map(|from| format!(" from {}", printable(from)))
         .unwrap_or_default();
     let rehearsed = format!(
-        "rehearsed: {}{from} to {}, as epoch {}, in {}; nothing was written\n",
+        "drill: {}{from} to {}, as epoch {}, in {}; nothing was written\n",
         printable(&report.service),
         printable(&report.to),
         report.epoch,

@@ -151,7 +151,7 @@ async fn follow(
             moving().count()
         );
         if let Some(why) = moving().find_map(|service| service.detail.as_ref()) {
-            line += &format!("; stalled, the cluster keeps trying: {why}");
+            line += &format!("; stuck, the cluster keeps trying: {why}");
         }
         Some(line)
     };

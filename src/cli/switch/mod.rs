@@ -52,7 +52,7 @@ pub enum Command {
         /// The epoch of the switch [default: the newest]
         epoch: Option<u64>,
     },
-    /// Switches services to a region now, and fences any earlier write
+    /// Switches services to a region now, in place of any switch that is under way
     #[command(after_help = "Examples:\n  \
         quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait\n  \
         quoratectl switch start app --to us-east-1 --override gate:dynamodb-lag\n  \
@@ -64,7 +64,7 @@ pub enum Command {
     Home(home::Arguments),
     /// Calls off the open switch, and returns to the region that had the traffic
     #[command(
-        after_help = "Examples:\n  quoratectl switch abort app --reason 'false alarm' --wait\n\n\
+        after_help = "Examples:\n  quoratectl switch abort app --reason 'eu is fine' --wait\n\n\
         If that region is down, this works only while nothing was sent. The service is then frozen, so that the cluster does not \
         leave the region again: `quoratectl unfreeze` ends that. Once a promotion has begun, there is no abort."
     )]
@@ -82,7 +82,7 @@ pub enum Command {
         after_help = "Examples:\n  quoratectl switch skip app database-fence --reason 'I have powered it off' --wait"
     )]
     Skip(intervene::Skip),
-    /// Rehearses a switch without writing, and says what would stop a real one
+    /// Checks a switch without making it, and says what would stop a real one
     Drill(drill::Arguments),
 }
 

@@ -133,7 +133,7 @@ impl Waiter<'_, '_> {
         if let Some(why) = &verdict.stalled
             && verdict.stalled != self.stalled
         {
-            self.say(&format!("stalled, the cluster keeps trying: {why}"))?;
+            self.say(&format!("stuck, the cluster keeps trying: {why}"))?;
         }
         self.stalled = verdict.stalled;
         Ok(())

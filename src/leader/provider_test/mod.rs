@@ -155,7 +155,7 @@ impl<L: Log> Leader<L> {
         let may_land_later = steps.run().await;
         self.explain_permissions(&scratch, &mut report);
 
-        let _ = progress.send(format!("removing {} and its fence", test.record.name));
+        let _ = progress.send(format!("removing {} and its marker", test.record.name));
         let removal = self.clean_up(&scratch).await;
         report.note_removal(&scratch, &removal, may_land_later);
         let outcome = report.outcome();
@@ -253,7 +253,7 @@ impl<L: Log> Leader<L> {
         report.policy = scratch.provider.policy(&records);
         let fence = scratch
             .fence_name()
-            .map_or("its fence".to_owned(), |name| name.to_string());
+            .map_or("its marker".to_owned(), |name| name.to_string());
         report.findings.push(Finding::fail(
             subject::POLICY,
             format!("the least permissions for your services may not cover {} and {fence}", scratch.record.name),

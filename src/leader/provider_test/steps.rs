@@ -378,7 +378,7 @@ impl<'a, L: Log> Steps<'a, L> {
     fn note_grade(&mut self, observed: Grade) {
         let expected = self.report.expected_grade;
         let meaning = match observed {
-            Grade::A => "the provider refuses a write once the record or its fence has changed",
+            Grade::A => "the provider refuses a write once the record or its marker has changed",
             Grade::B => "the provider refuses a write once the record that it names was replaced",
             Grade::C => "the provider refuses nothing, so Quorate finds and corrects a late write",
         };

@@ -53,7 +53,7 @@ impl Backlog {
         if mails.len() > MAILS_LIMIT {
             // The first one may be on its way.
             spool::remove(mails.remove(1).and_then(|it| it.file).as_deref());
-            warn!(%recipient, "a recipient misses a notice: too many wait for it");
+            warn!(%recipient, "a recipient misses an alert: too many wait for it");
         }
         is_first
     }
@@ -126,9 +126,9 @@ impl Mailer {
             }
 
             match why {
-                Some(why) => warn!(%recipient, "a recipient misses a notice: {why}"),
+                Some(why) => warn!(%recipient, "a recipient misses an alert: {why}"),
                 None => {
-                    info!(%recipient, "a recipient has got a notice that its server had put off")
+                    info!(%recipient, "a recipient has got an alert that its server had put off")
                 }
             }
             let Some(next) = self.backlog.advance(&recipient) else {

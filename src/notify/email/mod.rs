@@ -69,10 +69,10 @@ impl Mailer {
         } in rejections
         {
             if is_temporary {
-                warn!("a recipient gets a notice later: {why}");
+                warn!("a recipient gets an alert later: {why}");
                 self.put_off(recipient, mail.clone());
             } else {
-                warn!("a recipient misses a notice: {why}");
+                warn!("a recipient misses an alert: {why}");
             }
         }
         for recipient in behind {

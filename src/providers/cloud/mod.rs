@@ -83,7 +83,7 @@ pub(super) fn impossible_write<T>(
         Err(Failure::Refused(refusal)) if expected(&refusal) => Finding::pass(
             subject::PERMISSIONS,
             format!(
-                "they may change {} {} and its fence",
+                "they may change {} {} and its marker",
                 record.name, record.rtype
             ),
         ),

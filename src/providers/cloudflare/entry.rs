@@ -15,7 +15,7 @@ pub(super) const AUTOMATIC: u32 = 1;
 const AUTOMATIC_SECONDS: u32 = 300;
 /// The fence's comment in the dashboard.
 const FENCE_COMMENT: &str =
-    "Quorate's fence: Quorate refuses to change the record if you edit this";
+    "Quorate's marker: Quorate refuses to change the record if you edit this";
 
 /// `GET /zones/{zone}/dns_records`: one value of an RRset.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

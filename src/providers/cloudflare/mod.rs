@@ -209,7 +209,7 @@ impl Cloudflare {
             format!(", TTL {} changed to {}", change.rrset.ttl, wanted.ttl)
         };
         Ok(Receipt(format!(
-            "Cloudflare took one batch: fence {id}, CF-RAY {ray}{proxied}{ttl}"
+            "Cloudflare took one batch: marker {id}, CF-RAY {ray}{proxied}{ttl}"
         )))
     }
 }

@@ -52,7 +52,7 @@ impl Cloudflare {
             Err(CallError::Refused(refusal)) if refusal.is_gone() => Finding::pass(
                 subject::PERMISSIONS,
                 format!(
-                    "the token may edit {}, with the record and its fence",
+                    "the token may edit {}, with the record and its marker",
                     record.zone
                 ),
             ),

@@ -38,7 +38,7 @@ use quorate_rules::{Part, Record, RecordType, RecordValue, RrSet, ServiceName, c
 
 /// Where the fence is, in words.
 pub(crate) fn fence_place(keeper: &str, record: &Record) -> String {
-    format!("the fence that {keeper} keeps for {record}")
+    format!("the marker that {keeper} keeps for {record}")
 }
 
 /// The question of a read.

@@ -204,7 +204,7 @@ impl Provider for Webhook {
             let fence = if record.rtype.is_in_dns() {
                 format!("{} TXT\n", record.fence_name())
             } else {
-                format!("a text for the fence of {}\n", record.name)
+                format!("a text for the marker of {}\n", record.name)
             };
             [format!("{} {}\n", record.name, record.rtype), fence]
         });

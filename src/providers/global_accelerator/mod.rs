@@ -189,7 +189,7 @@ fn require_own_fence(change: &ConditionalWrite, fence: &FenceReading) -> Result<
         FenceReading::Unreadable(texts) => format!("says `{}`", excerpt(&texts.join(" | "))),
     };
     Err(ProviderError::Stale(format!(
-        "somebody else wrote {} meanwhile: its fence {now}",
+        "somebody else wrote {} meanwhile: its marker {now}",
         change.record
     )))
 }
@@ -276,7 +276,7 @@ impl Provider for Accelerator {
         let written = self.set_dials(change, &arns, &dials).await;
         written.map_err(|error| {
             error.after(&format!(
-                "the fence of {record} already has epoch {}, its dials may not",
+                "the marker of {record} already has epoch {}, its dials may not",
                 change.fence.epoch
             ))
         })?;

@@ -422,7 +422,7 @@ impl Provider for Ovh {
 /// An error after the values were published.
 fn after_publication(fence: &FencingToken, error: ProviderError) -> ProviderError {
     let progress = format!(
-        "the values of epoch {} were sent for publication, its fence was not",
+        "the values of epoch {} were sent for publication, its marker was not",
         fence.epoch
     );
     error.after(&progress)

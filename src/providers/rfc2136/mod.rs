@@ -223,7 +223,7 @@ impl Rfc2136 {
             LookupResult::Alias(target) => Err(ProviderError::permanent(
                 format!("{name} is a CNAME to {target} at {}", self.server),
                 format!(
-                    "delete the CNAME: the fence of {} needs this name",
+                    "delete the CNAME: the marker of {} needs this name",
                     record.name
                 ),
             )),
@@ -285,7 +285,7 @@ impl Rfc2136 {
             }
             before = fence;
         }
-        Err(self.transient("the fence changes faster than the record can be read"))
+        Err(self.transient("the marker changes faster than the record can be read"))
     }
 
     /// Sends an UPDATE of this record once.
@@ -352,10 +352,10 @@ impl Rfc2136 {
                 ))
             }
             ResponseCode::NXRRSet | ResponseCode::NXDomain => {
-                stale("the record or its fence is not what was read")
+                stale("the record or its marker is not what was read")
             }
             ResponseCode::YXRRSet => {
-                stale("somebody created the record, its fence or a CNAME at their names")
+                stale("somebody created the record, its marker or a CNAME at their names")
             }
             ResponseCode::YXDomain => self.permanent(
                 "YXDOMAIN",
@@ -586,7 +586,7 @@ fn conditional_update(record: &Record, condition: Option<&Reading>) -> Result<Me
     message.add_answers(match &condition.fence {
         FenceReading::Present(old) => equal_to(&fence_name, vec![short_text(old.to_string())]),
         FenceReading::Absent => vacant(&fence_name, WireType::TXT, false),
-        FenceReading::Unreadable(_) => return Err("the fence is unreadable".to_owned()),
+        FenceReading::Unreadable(_) => return Err("the marker is unreadable".to_owned()),
     });
     Ok(message)
 }

@@ -192,7 +192,7 @@ impl Rfc2136 {
                 // Knot wants a single rule to allow the whole update.
                 [ProbeResult::Permitted, ProbeResult::Permitted] => {
                     return vec![
-                        self.refused(&format!("{record} and its fence in one update"), &error),
+                        self.refused(&format!("{record} and its marker in one update"), &error),
                     ];
                 }
                 results => results,

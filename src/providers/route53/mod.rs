@@ -413,7 +413,7 @@ impl Provider for Route53 {
         self.delete_sets(
             record,
             found.fence.as_slice(),
-            "quorate: a fence is not needed any more",
+            "quorate: a marker is not needed any more",
         )
         .await
     }

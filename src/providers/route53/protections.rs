@@ -126,7 +126,7 @@ impl Route53 {
         if findings.is_empty() {
             findings.push(Finding::pass(
                 subject::PERMISSIONS,
-                "Route 53 lists no protection of the record or its fence",
+                "Route 53 lists no protection of the record or its marker",
             ));
         }
         findings

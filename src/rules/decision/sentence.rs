@@ -106,7 +106,7 @@ pub enum Sentence {
     SkipsSteps,
     #[error("the service has no records")]
     NoRecords,
-    #[error("a fence has a later epoch than this cluster knows")]
+    #[error("a marker has a later epoch than this cluster knows")]
     FenceAhead,
     #[error("did not answer the new values: {}", .0.join(", "))]
     OutdatedNameservers(Vec<String>),
@@ -288,7 +288,7 @@ pub enum Sentence {
     },
     #[error("a drain waits for traffic to leave {0}, and no window holds that")]
     DrainedInWindow(RegionName),
-    #[error("{} die in turn as they get traffic{}: add capacity, or shed load", join(.targets, " and "), if *.is_spread { ", so it is spread over them whatever the probes find" } else { "" })]
+    #[error("{} die in turn as they get traffic{}: if load is the cause, add capacity, or shed load", join(.targets, " and "), if *.is_spread { ", so it is spread over them whatever the probes find" } else { "" })]
     Overload {
         targets: Vec<String>,
         is_spread: bool,

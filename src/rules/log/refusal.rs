@@ -63,7 +63,7 @@ pub enum Refusal {
     NothingToGoBackTo(Epoch),
     /// Another service has this name at this provider. Both would write one fence.
     #[error(
-        "service `{service}` cannot have {record}: service `{owner}` has {owner_record}, and both would write one fence; put \
+        "service `{service}` cannot have {record}: service `{owner}` has {owner_record}, and both would write one marker; put \
          them into one service, or take one of them out"
     )]
     RecordConflict {

@@ -578,7 +578,7 @@ impl fmt::Display for FencingToken {
 
 /// A text in the place of a fence that is not one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a fence of a version that this release knows")]
+#[error("`{0}` is not a marker of a version that this release knows")]
 pub struct FencingTokenError(pub String);
 
 impl FromStr for FencingToken {

@@ -256,13 +256,13 @@ fn fence_fits(at: &Path, name: &DomainName, findings: &mut Findings) -> bool {
     if name.as_str().split('.').any(|label| label == FENCE_LABEL) {
         findings.problem(
             at,
-            format!("names with the label `{FENCE_LABEL}` belong to the fences"),
+            format!("names with the label `{FENCE_LABEL}` belong to the markers"),
         );
         return false;
     }
     if name.checked_fence_name().is_err() {
         let message = format!(
-            "the fence `{}` would be longer than the 253 characters of a domain name",
+            "the marker `{}` would be longer than the 253 characters of a domain name",
             name.fence_name()
         );
         findings.problem(at, message).hint = Some("use a shorter name".to_owned());

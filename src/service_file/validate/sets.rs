@@ -29,7 +29,7 @@ pub(super) fn check_active_active(
     if draft.policy.has("practice") {
         refuse(
             "a practice needs a standby",
-            "remove `practice`; `quoratectl region drain REGION --reason TEXT --for TIME` rehearses the loss of a region",
+            "remove `practice`; `quoratectl region drain REGION --reason TEXT --for TIME` tests the loss of a region",
         );
     }
     if !draft.guards.is_empty() {

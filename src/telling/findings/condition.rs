@@ -78,7 +78,7 @@ impl Condition {
                 "fails this node's probes",
                 "fail this node's probes",
             ),
-            Self::Overload => ("overload", Urgent, "is overloaded", "are overloaded"),
+            Self::Overload => ("overload", Urgent, "seems overloaded", "seem overloaded"),
             Self::DeadServer => (
                 "dead-server",
                 Urgent,

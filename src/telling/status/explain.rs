@@ -696,7 +696,7 @@ impl ClusterState {
             format!(". {to} is up. To call off the switch: `quoratectl switch abort {name}`")
         });
         format!(
-            "{progress}, but it is stalled: {}{}",
+            "{progress}, but it is stuck: {}{}",
             why.describe(),
             advice.unwrap_or_default()
         )

@@ -571,12 +571,12 @@ impl fmt::Display for Described<'_> {
                 "the service is frozen: `quoratectl unfreeze {service}` ends that"
             ),
             Defect::WindowOpen => f.write_str("a maintenance window is open"),
-            Defect::Stalled => f.write_str("a record is stalled"),
+            Defect::Stalled => f.write_str("a record is stuck"),
             Defect::WrongAnswer => f.write_str("DNS does not answer the active region"),
             Defect::Drift => f.write_str("a record was changed outside Quorate"),
             Defect::FenceAhead { command } => {
                 f.write_str(
-                    "a fence has a later epoch than this cluster knows, as after a return to older snapshots: make sure that no other \
+                    "a marker has a later epoch than this cluster knows, as after a return to older snapshots: make sure that no other \
                      cluster of this name runs, and look where DNS points",
                 )?;
                 match command {

@@ -200,7 +200,7 @@ fn a_stalled_switch_is_explained_by_what_users_get() {
     });
     assert_eq!(
         conclusion(&cluster),
-        "DNS still answers eu, which is down. us is up at 3 of 3 sites. Epoch 2 is under way to us, but it is stalled: the DNS \
+        "DNS still answers eu, which is down. us is up at 3 of 3 sites. Epoch 2 is under way to us, but it is stuck: the DNS \
          server refuses the key. Why eu is down: timeout."
     );
     for node in [1, 2] {

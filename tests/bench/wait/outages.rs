@@ -122,7 +122,7 @@ pub fn measure(table: &mut Table, rounds: u32) {
             "node",
             concat!(env!("CARGO_MANIFEST_DIR"), "/tests/bench/wait/visitors.mjs"),
         ])
-        .arg(npm::install(&["axe-core@4.14.1", "playwright-core@1.66.1"]).expect("Playwright"))
+        .arg(npm::install(&["axe-core@4.14.1", "playwright-core@1.61.1"]).expect("Playwright"))
         .arg(RESOLVER.to_string())
         .args(names.iter().map(Name::host))
         .stdout(Stdio::piped())

@@ -129,7 +129,7 @@ async fn regions_that_die_in_turn_are_shown_as_an_overload() {
     }
     world.ctl("verdict get app").await.shows("OVERLOAD: ");
     assert_metric(&world, "quorate_service_overload{service=\"app\"} 1");
-    expect(&world.fake, "urgent", "us is down: app is overloaded.").await;
+    expect(&world.fake, "urgent", "us is down: app seems overloaded.").await;
 }
 
 #[tokio::test]

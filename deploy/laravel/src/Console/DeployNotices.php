@@ -43,7 +43,7 @@ final class DeployNotices
         foreach (class_exists(DynamoDbClient::class) ? $this->sections->undecided() : [] as $key) {
             $kept = "$key keeps its own region (".($this->sections->regionOf($key) ?: 'none').'), which 0.4.0 replaced by the local one.';
             yield $this->sections->belongsToAnotherProvider($key)
-                ? "$kept Its endpoint is outside AWS. QUORATE_AWS_REGIONAL=none ends this notice."
+                ? "$kept Its endpoint is outside AWS. QUORATE_AWS_REGIONAL=none ends this message."
                 : "$kept If each region has its own, add $key to QUORATE_AWS_REGIONAL. Otherwise set that to none.";
         }
     }

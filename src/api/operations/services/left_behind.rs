@@ -87,7 +87,7 @@ pub(super) fn of_removal(service: &Service, readings: Option<&Readings>) -> Vec<
                 format!("{record} {fate}, and {follows}{others}")
             }
             None if service.observe_only => format!("{record} stays as it is, and {follows}"),
-            None => format!("{record} stays as it is, with its fence, and {follows}"),
+            None => format!("{record} stays as it is, with its marker, and {follows}"),
         };
         let found = readings.and_then(|readings| readings.at_provider(record));
         changes.push(ServiceChange {

@@ -39,7 +39,7 @@ pub(super) fn changes(
 
     if new.config().dns.is_none() && (!was_answered || old.is_some_and(|old| old.dns.is_some())) {
         let detail = format!(
-            "{name} has no [dns] table, so Quorate does not see what DNS answers, and a broken name raises no alarm"
+            "{name} has no [dns] table, so Quorate does not see what DNS answers, and a broken name sends no alert"
         );
         let hint = "add the table that `quoratectl service health-checks FILE --for PROVIDER --ask HOST:PORT` prints";
         changes.push(change(Subject::Mode, None, detail, hint, false));

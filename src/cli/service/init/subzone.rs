@@ -48,7 +48,7 @@ fn describe(service: &Service, record: &Record, publication: Duration) -> String
     let wait = publication + Duration::from_secs((*ttl).into());
     let mut text = format!(
         "`{provider}` needs {} to publish: if a whole region is gone, users wait about {} after the decision\n\
-         while its web server lives, `quoratectl service forwarding` spares them that\n",
+         while its web server lives, forwarding spares them that: `quoratectl service forwarding FILE --for nginx`\n",
         human_duration(publication),
         human_duration(wait)
     );

@@ -109,7 +109,7 @@ impl CloudflarePools {
             Err(CallError::Refused(refusal)) if refusal.is_balancer_gone() => Finding::pass(
                 subject::PERMISSIONS,
                 format!(
-                    "the token may edit load balancers of {}, pools and fence in one call",
+                    "the token may edit load balancers of {}, pools and marker in one call",
                     record.zone
                 ),
             ),

@@ -279,10 +279,10 @@ impl Ovh {
         self.rename(place, name).await?;
         self.confirm_farm(place, name, wanted).await?;
         if self.pending(place).await?.is_empty() {
-            return Ok("the fence needs no publication".to_owned());
+            return Ok("the marker needs no publication".to_owned());
         }
         let task = self.refresh_balancer(place).await?;
-        Ok(format!("task {} publishes the fence", task.id))
+        Ok(format!("task {} publishes the marker", task.id))
     }
 
     /// Checks, just before a refresh, that it will publish the right servers and note.
@@ -312,7 +312,7 @@ impl Ovh {
             .map(|error| format!("; restoring the old name failed: {error}"));
         ProviderError::permanent(
             format!(
-                "OVH keeps {} of {} characters of the name of the {place}, which must contain the fence{}",
+                "OVH keeps {} of {} characters of the name of the {place}, which must contain the marker{}",
                 found.chars().count(),
                 new.chars().count(),
                 failure.unwrap_or_default()

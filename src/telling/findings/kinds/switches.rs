@@ -179,7 +179,7 @@ fn word_delivered(
             }
         }
         (SwitchStatus::Decided, _) if service.config().dns.is_some() => format!(
-            "the nodes answer that {} is active; Quorate raises an alarm if DNS does not follow",
+            "the nodes answer that {} is active; Quorate alerts you if DNS does not follow",
             switch.placement()
         ),
         (SwitchStatus::Decided, _) => format!(
