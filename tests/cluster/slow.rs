@@ -60,10 +60,10 @@ async fn a_disk_that_hangs_is_named_and_protects_the_other_voters() {
         cluster.node(hanging).pid().unwrap(),
         Duration::from_hours(1),
     );
-    let status = wait_for_status(&cluster, "at-risk");
     let site = cluster.node(hanging).site;
     let named = format!("node {hanging} ({site}) cannot store");
-    assert!(status.contains(&named), "{status}");
+    let status = wait_for_status(&cluster, &named);
+    assert!(status.contains("at-risk"), "{status}");
 
     let own = until("the node names its own disk", MAX_WAIT, || {
         let said = cluster.at(hanging, &["status"]).json.to_string();

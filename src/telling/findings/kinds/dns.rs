@@ -138,7 +138,9 @@ fn unwatched(survey: &Survey<'_>) -> Option<Finding> {
         "",
         "Quorate does not see what DNS answers",
     );
-    Some(finding.because(
-        "the service file has no [dns] table, so a broken name sends no alert".to_owned(),
-    ))
+    Some(
+        finding.because(
+            "the service file has no [dns] table, so a broken name sends no alert".to_owned(),
+        ),
+    )
 }

@@ -18,13 +18,16 @@ fn play(scene: &str) {
         return crate::common::skip(&format!("a network of its own needs root and tools: {why}"));
     }
     let _seat = Seat::take();
-    let status = Command::new("python3")
+    let played = Command::new("python3")
         .args(["-B", "tests/cluster/readiness/setup/scenes.py", scene])
         .arg(crate::common::programs::directory())
         .env("PYTHONPATH", "tests/released")
         .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .status();
-    assert!(status.unwrap().success());
+        .output()
+        .unwrap();
+    print!("{}", String::from_utf8_lossy(&played.stdout));
+    let errors = String::from_utf8_lossy(&played.stderr);
+    assert!(played.status.success(), "{errors}");
 }
 
 #[test]
