@@ -292,7 +292,7 @@ mod tests {
             ),
             (
                 update(ResponseCode::NoError, &["127.0.1.1"], "hello"),
-                "not a fence",
+                "not a marker",
             ),
             (
                 update(ResponseCode::NotAuth, &["127.0.3.1"], epoch2),

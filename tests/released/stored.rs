@@ -172,11 +172,12 @@ fn is_near(then: &Value, today: &Value) -> bool {
     times.is_some_and(|(then, today)| then.abs_diff(today) < CLOCK_TOLERANCE_MS)
 }
 
-/// The releases cut short the command that starts a watchdog, and advised another one for what the sites see.
-fn with_todays_advice(text: &str) -> String {
+/// The releases cut short the command that starts a watchdog, advised another one for what the sites see, and said "stalled".
+fn in_todays_words(text: &str) -> String {
     text.replace("--watchdog …` beside", "--watchdog -- PROGRAM` beside")
         .replace("…` beside", "--port PORT -- AGENT` beside")
         .replace("`quoratectl verdict get ", "`quoratectl explain ")
+        .replace("a record is stalled", "a record is stuck")
 }
 
 /// Each place at which `today` lacks something of `then`. Objects may have gained keys; lists must have the same items.
@@ -206,7 +207,7 @@ fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
         }
         // A release called more services protected than were.
         (Value::Null, _) if at.ends_with("/not_protected") => vec![],
-        (Value::String(then), Value::String(today)) if with_todays_advice(then) == *today => {
+        (Value::String(then), Value::String(today)) if in_todays_words(then) == *today => {
             vec![]
         }
         _ if then == today => vec![],
