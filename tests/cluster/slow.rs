@@ -62,8 +62,8 @@ async fn a_disk_that_hangs_is_named_and_protects_the_other_voters() {
     );
     let site = cluster.node(hanging).site;
     let named = format!("node {hanging} ({site}) cannot store");
-    let status = wait_for_status(&cluster, &named);
-    assert!(status.contains("at-risk"), "{status}");
+    wait_for_status(&cluster, &named);
+    wait_for_status(&cluster, "at-risk");
 
     let own = until("the node names its own disk", MAX_WAIT, || {
         let said = cluster.at(hanging, &["status"]).json.to_string();

@@ -172,12 +172,13 @@ fn is_near(then: &Value, today: &Value) -> bool {
     times.is_some_and(|(then, today)| then.abs_diff(today) < CLOCK_TOLERANCE_MS)
 }
 
-/// The releases cut short the command that starts a watchdog, advised another one for what the sites see, and said "stalled".
+/// The releases cut short the command that starts a watchdog, advised another one for what the sites see, and had two other phrases.
 fn in_todays_words(text: &str) -> String {
     text.replace("--watchdog …` beside", "--watchdog -- PROGRAM` beside")
         .replace("…` beside", "--port PORT -- AGENT` beside")
         .replace("`quoratectl verdict get ", "`quoratectl explain ")
         .replace("a record is stalled", "a record is stuck")
+        .replace(": add capacity", ": if load is the cause, add capacity")
 }
 
 /// Each place at which `today` lacks something of `then`. Objects may have gained keys; lists must have the same items.
