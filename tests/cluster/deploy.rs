@@ -72,3 +72,31 @@ async fn a_deploy_holds_failover_for_its_own_time_only() {
     });
     cluster.serves("east", 2);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
+async fn a_deploy_that_outlasts_its_freeze_fails_although_the_standby_serves() {
+    let fake = FakeOvh::start(ZONE).await;
+    let regions = Regions::start().await;
+    let mut cluster = Cluster::single(Place::local(ovh(&fake)));
+    cluster.apply(&regions.service(POLICY));
+    let [began, done] = ["began", "done"].map(|name| cluster.dir().join(name));
+    let script = format!(
+        "touch {}; until [ -e {} ]; do sleep 0.1; done",
+        began.display(),
+        done.display()
+    );
+    let node = cluster.node(1).grpc.to_string();
+    let ci = make_person(&cluster.pki(), "ci", "pipeline");
+    let freeze = ["freeze", "app", "--reason=deploy", "--for=1s", "--"];
+
+    std::thread::scope(|scope| {
+        let running =
+            scope.spawn(|| ci.ctl(&node, &[&freeze[..], &["sh", "-c", &script]].concat()));
+        until("the script runs", SOON, || began.exists().then_some(()));
+        regions.west.set(Health::BlackHole);
+        cluster.serves("east", 2);
+        fs::write(&done, "").unwrap();
+        assert_eq!(running.join().unwrap().exit, 10);
+    });
+}

@@ -87,7 +87,8 @@ run_together() {
         # Beside other clusters, a database would miss its deadlines, and the torture would have a fault that no history shows.
         changed)
             awk '$1 !~ /^(readme|databases|torture)::/' <<< "$tests" | run_tests "$threads"
-            awk '$1 ~ /^readme::/' <<< "$tests" | run_tests "$threads"
+            # More of them would starve each other, and their probes have the default timeout of 1 s.
+            awk '$1 ~ /^readme::/' <<< "$tests" | run_tests $(($(nproc) + 1))
             # Each of these keeps a processor busy with its servers, clients and interpreters.
             awk '$1 ~ /^databases::/' <<< "$tests" | run_tests "$(nproc)"
             awk '$1 ~ /^torture::/' <<< "$tests" | run_tests "$threads"

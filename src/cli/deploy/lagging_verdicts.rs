@@ -2,7 +2,7 @@
 //!
 //! It serves where the cluster does not follow the deploy: after the end of its freeze, and in cluster version 2.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::verdict::active_regions;
 use quorate_client::connect::{Admin, Kind, Session, Verdicts};
 use quorate_client::failure::{Failure, usage};
-use quorate_proto::v1::{self, RegionVerdict, Verdict};
+use quorate_proto::v1::{self, RegionVerdict, ServiceVerdict, Verdict};
 use quorate_rules::Service;
 
 /// The time that a probe's result takes into the log.
@@ -19,9 +19,44 @@ const REPORT_TIME: Duration = Duration::from_secs(2);
 const START_TIME: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The regions that had each service's traffic when the deploy began.
+pub(super) struct FirstRegions(BTreeMap<String, Vec<String>>);
+
+impl FirstRegions {
+    pub async fn read(session: &Session) -> Result<Self, Failure> {
+        let of_service = |verdict: ServiceVerdict| {
+            let regions = active_regions(&verdict).map(|it| it.region.clone());
+            (verdict.service.clone(), regions.collect())
+        };
+        let verdicts = list_verdicts(session).await?;
+        Ok(Self(verdicts.into_iter().map(of_service).collect()))
+    }
+
+    /// A failover serves the users, but the deploy has still broken the region that they left.
+    fn are_well(&self, verdict: &ServiceVerdict) -> bool {
+        let may_have_failed_over = verdict.recent_automatic_switches > 0;
+        let first = self.0.get(&verdict.service);
+        let was_left = |it: &&RegionVerdict| {
+            may_have_failed_over && first.is_some_and(|first| first.contains(&it.region))
+        };
+        active_regions(verdict)
+            .chain(verdict.regions.iter().filter(was_left))
+            .all(|region| region.verdict() == Verdict::Up && region.degraded.is_none())
+    }
+}
+
+async fn list_verdicts(session: &Session) -> Result<Vec<ServiceVerdict>, Failure> {
+    let request = v1::ListVerdictsRequest {
+        consistency: v1::Consistency::Linearizable.into(),
+    };
+    let answer = session.call(Kind::Read, request, Verdicts::list_verdicts);
+    Ok(answer.await?.verdicts)
+}
+
 /// Returns the services that have not come up in time.
 pub(super) async fn wait_until_up(
     services: &[String],
+    first_regions: &FirstRegions,
     session: &Session,
 ) -> Result<Vec<String>, Failure> {
     if services.is_empty() {
@@ -33,14 +68,8 @@ pub(super) async fn wait_until_up(
 
     let give_up_at = Instant::now() + START_TIME + lag.recovery;
     loop {
-        let request = v1::ListVerdictsRequest {
-            consistency: v1::Consistency::Linearizable.into(),
-        };
-        let answer = session.call(Kind::Read, request, Verdicts::list_verdicts);
-        let verdicts = answer.await.into_iter().flat_map(|all| all.verdicts);
-        let is_well =
-            |region: &RegionVerdict| region.verdict() == Verdict::Up && region.degraded.is_none();
-        for up in verdicts.filter(|verdict| active_regions(verdict).all(is_well)) {
+        let verdicts = list_verdicts(session).await.unwrap_or_default();
+        for up in verdicts.iter().filter(|it| first_regions.are_well(it)) {
             awaited.remove(&up.service);
         }
         if awaited.is_empty() || Instant::now() >= give_up_at {

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::{Instant, timeout_at};
 
+use self::lagging_verdicts::{FirstRegions, wait_until_up};
 use crate::freeze::Scope;
 use crate::progress;
 use quorate_client::connect::{Admin, Kind, Session};
@@ -47,6 +48,7 @@ impl Deploy<'_> {
         screen: &mut Screen<'_>,
     ) -> Result<Exit, Failure> {
         let subject = self.scope.subject();
+        let first_regions = FirstRegions::read(self.session).await?;
         let ends = Instant::now() + self.lasts.min(quorate_rules::LONGEST_TIME);
         let id = self.begin().await?;
         screen.progress(&format!(
@@ -56,8 +58,8 @@ impl Deploy<'_> {
 
         let outcome = run_command(command, ends, &subject, screen).await;
         let aftermath = match id {
-            Some(id) => self.finish(id, ends, screen).await,
-            None => self.finish_in_last_version(screen).await,
+            Some(id) => self.finish(id, ends, &first_regions, screen).await,
+            None => self.finish_in_last_version(&first_regions, screen).await,
         };
 
         let failure = match aftermath {
@@ -109,6 +111,7 @@ impl Deploy<'_> {
         &self,
         id: u64,
         freeze_ends: Instant,
+        first_regions: &FirstRegions,
         screen: &mut Screen<'_>,
     ) -> Result<Aftermath, Failure> {
         let request = v1::FinishDeployRequest {
@@ -144,7 +147,7 @@ impl Deploy<'_> {
         let mut answer = progress::follow(limit, screen, ask, describe, unknown).await?;
 
         let mut down = answer.waiting;
-        down.extend(lagging_verdicts::wait_until_up(&answer.lapsed, self.session).await?);
+        down.extend(wait_until_up(&answer.lapsed, first_regions, self.session).await?);
         let mut moves = moves.into_inner().unwrap_or_else(PoisonError::into_inner);
         for damaged in answer.damaged {
             if damaged.had_traffic {
@@ -179,10 +182,14 @@ impl Deploy<'_> {
         self.scope.change_each(freeze).await.map(drop)
     }
 
-    async fn finish_in_last_version(&self, screen: &mut Screen<'_>) -> Result<Aftermath, Failure> {
+    async fn finish_in_last_version(
+        &self,
+        first_regions: &FirstRegions,
+        screen: &mut Screen<'_>,
+    ) -> Result<Aftermath, Failure> {
         let subject = self.scope.subject();
         screen.progress(&format!("waiting until the nodes see {subject} up"))?;
-        let down = lagging_verdicts::wait_until_up(&self.scope.services, self.session).await?;
+        let down = wait_until_up(&self.scope.services, first_regions, self.session).await?;
 
         let frozen = Mutex::new(vec![]);
         let unfreeze = async |service: String| {

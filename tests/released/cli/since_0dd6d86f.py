@@ -32,7 +32,8 @@ def deploy(session: Session) -> None:
     line = "freeze deployed --reason deploy --for 15m -- /bin/true"
     running = session.start(line)
     await_verdict(session, "deployed", lambda verdict: any(found["kind"] == "deploy" for found in verdict["findings"]))
-    session.run("unfreeze deployed", exits(0))
+    # Only once, even if its answer is lost: a second one would end the deploy's freeze.
+    session.run("unfreeze deployed")
     session.keep(session.spell(line), session.finish(running).facts(), "the application stays down")
     await_verdict(session, "deployed", lambda verdict: verdict["active_region"] == "east")
     session.world.dead_regions -= {"deployed/192.0.2.1", "deployed/192.0.2.2"}
