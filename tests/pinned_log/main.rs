@@ -60,6 +60,7 @@ fn every_entry_does_what_it_did_in_its_release() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn every_snapshot_keeps_its_bytes_and_continues_to_the_same_results() {
     check_histories(replay::from_snapshots);
 }

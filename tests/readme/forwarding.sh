@@ -73,7 +73,8 @@ END
 }
 
 new_node_and_ca() {
-    check 'another machine' <<< "sed -i 's/192.0.2.13/192.0.2.14/' cluster.toml && quoratectl cluster apply --yes"
+    follow care.md 'cluster replace'
+    check 'the web servers get the new address' <<< 'quoratectl cluster apply --yes'
     on eu grep -F 192.0.2.14 /etc/quorate-forwarding/nodes
     follow care.md replace-ca
     on eu touch /var/www/down

@@ -116,7 +116,7 @@ fn more_worlds_have_only_known_faults() {
 }
 
 /// So many scripts of each subject are in the first tier. That bounds its time, however many are added.
-const FIRST_SCRIPTS: usize = 8;
+const FIRST_SCRIPTS: usize = 3;
 
 /// The scripts of the first tier, and the others.
 fn scripts_by_tier() -> (Vec<Entry>, Vec<Entry>) {
