@@ -122,6 +122,7 @@ impl<L: Log> Leader<L> {
                 targets: vec![],
                 is_elsewhere: true,
                 is_out_of_reach: true,
+                unpublished: vec![],
             }
         }))
     }

@@ -13,6 +13,13 @@ use quorate_rules::{
     ServiceName, ServiceState, State, TargetName, clip,
 };
 
+/// Where a changed record sends users.
+struct Reach {
+    targets: Vec<TargetName>,
+    /// The regions among them that no nameserver answers yet.
+    unpublished: Vec<RegionName>,
+}
+
 impl<L: Log> Leader<L> {
     /// Reads a record, and writes it again if it has lost the decision by nobody's choice, or if the policy says so.
     pub(super) async fn check_record(
@@ -114,13 +121,18 @@ impl<L: Log> Leader<L> {
                     }
                     Err(Obstacle { text, .. }) => {
                         // The policy says what to do, so nothing follows or restores it.
+                        let Reach {
+                            targets,
+                            unpublished,
+                        } = self.reach_of_change(order, &reading).await?;
                         let change = OutsideChange {
                             what: text,
                             region: None,
                             is_foreign: false,
-                            targets: self.targets_of_change(order, &reading).await?,
+                            targets,
                             is_elsewhere: false,
                             is_out_of_reach: false,
+                            unpublished,
                         };
                         return Ok(Ok(RecordReport::Changed(change)));
                     }
@@ -179,7 +191,10 @@ impl<L: Log> Leader<L> {
         what: &str,
     ) -> Result<OutsideChange, Interruption> {
         let (found, record) = (reading.rrset.as_ref(), order.record);
-        let targets = self.targets_of_change(order, reading).await?;
+        let Reach {
+            targets,
+            unpublished,
+        } = self.reach_of_change(order, reading).await?;
         self.with_service(order.service, |state, service| {
             let is_foreign = found.is_some_and(|found| !service.is_ours(record, found));
             let is_elsewhere = targets.is_empty()
@@ -193,17 +208,18 @@ impl<L: Log> Leader<L> {
                 targets,
                 is_elsewhere,
                 is_out_of_reach: false,
+                unpublished,
             }
         })
         .ok_or(Interruption::Superseded)
     }
 
     /// Where a changed record sends users. A late nameserver may still answer what the change has taken out.
-    async fn targets_of_change(
+    async fn reach_of_change(
         &self,
         order: Order<'_>,
         reading: &Reading,
-    ) -> Result<Vec<TargetName>, Interruption> {
+    ) -> Result<Reach, Interruption> {
         let (name, record) = (order.service, order.record);
         let replies = self.replies_about(order).await?;
         let answered = self.with_service(name, |_, service| {
@@ -217,7 +233,19 @@ impl<L: Log> Leader<L> {
                 values: values.cloned().collect(),
             }
         });
-        Ok(self.found_targets(name, reading.rrset.iter().chain(&answered)))
+        let targets = self.found_targets(name, reading.rrset.iter().chain(&answered));
+
+        let published = self.found_targets(name, &answered);
+        let is_known = !replies.is_empty() && self.version().logs_unpublished_edits();
+        let is_unpublished =
+            |it: &&RegionName| is_known && published.iter().all(|target| target.region != **it);
+        let regions = targets.iter().map(|target| &target.region);
+        let mut unpublished: Vec<_> = regions.filter(is_unpublished).cloned().collect();
+        unpublished.dedup();
+        Ok(Reach {
+            targets,
+            unpublished,
+        })
     }
 
     /// Where records that were read send users.

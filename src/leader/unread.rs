@@ -95,6 +95,7 @@ fn change_to(
         targets,
         is_elsewhere,
         is_out_of_reach: false,
+        unpublished: vec![],
     };
     (is_news && change.has_all_targets()).then_some(change)
 }

@@ -68,6 +68,9 @@ pub struct OutsideChange {
     /// Whether not even a person's switch can overwrite it, as when the name has become a CNAME. From version 3 on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_out_of_reach: bool,
+    /// The regions of `targets` that no nameserver answers yet. From version 3 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unpublished: Vec<RegionName>,
 }
 
 impl OutsideChange {

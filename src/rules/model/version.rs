@@ -186,6 +186,11 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether the log says which regions of somebody's edit no nameserver answers yet.
+    pub fn logs_unpublished_edits(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether the log can allow the deletion of fences.
     pub fn deletes_fences(self) -> bool {
         self >= Self::V3

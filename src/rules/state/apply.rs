@@ -176,6 +176,7 @@ impl State {
                     targets: targets.clone(),
                     is_elsewhere: false,
                     is_out_of_reach: false,
+                    unpublished: vec![],
                 });
                 state.delivery.set_change(change);
             }),

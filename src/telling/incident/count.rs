@@ -29,8 +29,12 @@ impl Follower<'_> {
                 let is_whole = outages
                     .whole
                     .meets(&(impact.first_failure.elapsed..ENDLESS));
+                // A late report can reach back into the incident before.
+                let has_begun_earlier = outages
+                    .all
+                    .contains(impact.first_failure.elapsed.saturating_sub(1));
                 book.add(name, region, impact, |earlier| {
-                    self.is_other_outage(earlier, is_whole)
+                    !has_begun_earlier && self.is_other_outage(earlier, is_whole)
                 });
             }
         }

@@ -68,6 +68,15 @@ fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
     }
     let target = TargetName::region(region);
     let has_region = |line: &NameserverLine| answers(service, line, &target);
+    let records = delivery.records().iter();
+    let mut present_lines = records.clone().flat_map(RecordDelivery::answers);
+    if service.has_traffic(region) && present_lines.any(has_region) {
+        return false;
+    }
+    // The first write may have to create the records.
+    let is_adopting =
+        service.open().is_some_and(|it| it.cause == Cause::Adopt) && !service.is_only_observed();
+    let may_be_new = is_adopting || records.clone().all(may_be_missing);
     !switches_since_publication(service).any(|switch| {
         let lines = &switch.evidence.get().answers;
         // A new service begins with what its records have long answered.
@@ -75,7 +84,7 @@ fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
             switch.cause == Cause::Adopt && service.switches().all(|it| it.epoch >= switch.epoch);
         // While Quorate only reads the records, it asks no nameserver.
         let was_asked = switch.written.is_some() && switch.answered().is_some();
-        let is_published = was_asked || is_first && lines.is_empty();
+        let is_published = was_asked || is_first && !may_be_new && lines.is_empty();
         lines.iter().any(has_region) || is_published && switch.placement().has(region)
     })
 }
@@ -88,12 +97,18 @@ fn published_targets(change: &OutsideChange) -> impl Iterator<Item = &TargetName
         .targets
         .iter()
         .filter(move |target| !(is_late && is_new(target)))
+        .filter(|target| !change.unpublished.contains(&target.region))
 }
 
 /// Whether a nameserver answers the decision in effect for this record.
 fn has_arrived(record: &RecordDelivery) -> bool {
     record.progress() == Progress::Answered && !record.is_skipped()
         || record.answers().iter().any(|line| line.agrees)
+}
+
+/// Whether the first write of a record has failed, and the nameservers had no values for it then.
+fn may_be_missing(record: &RecordDelivery) -> bool {
+    record.was_never_held() && record.error().is_some() && record.answers().is_empty()
 }
 
 fn has_only_foreign_values(service: &ServiceState) -> bool {

@@ -134,6 +134,7 @@ pub fn change_outside(cluster: &mut Cluster) {
             targets: vec![],
             is_elsewhere: false,
             is_out_of_reach: false,
+            unpublished: vec![],
         })
     };
     let records = service.config().records.iter().filter(|_| dice.percent(85));

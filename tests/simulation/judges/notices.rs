@@ -82,7 +82,18 @@ fn end_delay(scene: &Scene<'_>, notice: &Notice) -> u64 {
     let is_outage = |it: &&Notice| {
         !it.is_page && !it.is_over && it.topic == "region-down" && it.app == notice.app
     };
-    let may_flap = || scene.world.inbox.all.iter().filter(is_outage).count() > 1;
+    // An outage that a deploy has covered sends no notice.
+    let has_failed_twice = || scene.world.faults.times(Fault::hits_servers).count() > 1;
+    let has_deployed = || {
+        scene
+            .seen
+            .commands_since(0)
+            .any(|it| matches!(it, Command::Deploy(..)))
+    };
+    let may_flap = || {
+        scene.world.inbox.all.iter().filter(is_outage).count() > 1
+            || has_deployed() && has_failed_twice()
+    };
     if notice.is_page && notice.app.is_none() || notice.is_summary() && may_flap() {
         SUMMARY_DELAY
     } else {

@@ -124,6 +124,7 @@ impl Legacy {
             targets: vec![],
             is_elsewhere: false,
             is_out_of_reach: false,
+            unpublished: vec![],
         });
         cbor!({ "records" => records, "journey" => journey, "error" => self.stalled, "change" => change })
     }

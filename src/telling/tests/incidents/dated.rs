@@ -180,6 +180,7 @@ fn all_users_are_affected_if_the_only_server_of_a_shortened_record_dies() {
         ],
         is_elsewhere: false,
         is_out_of_reach: false,
+        unpublished: vec![],
     };
     world.apply(Action::Delivery {
         service: name(0),
