@@ -140,9 +140,15 @@ impl Node {
     ) -> (ServiceName, Arc<WatchedDns>, Option<DnsOpinion>) {
         let _place = places.acquire().await;
         let round = self.inspect_context.nameservers.ask_watched(&dns).await;
-        let opinion = self.raft.with_machine(|state: &ClusterState| {
+        let judge = |state: &ClusterState| {
             state.judge_dns(state.services().get(&service)?, round.as_ref()?)
-        });
+        };
+        let mut opinion = self.raft.with_machine(judge);
+        // A node that has missed a switch would call the new region wrong.
+        if opinion.as_ref().is_some_and(DnsOpinion::is_wrong) {
+            let is_current = self.confirm_state().await.is_ok();
+            opinion = self.raft.with_machine(judge).filter(|_| is_current);
+        }
         (service, dns, opinion)
     }
 }

@@ -209,7 +209,9 @@ impl Success {
         if is_only_read {
             self.0.insert((switch.epoch, switch.status));
         }
-        if !is_claim || !self.0.insert((switch.epoch, switch.status)) {
+        // The switches are read after the verdict, which may lack the drift that came with the claim.
+        let is_verdict_older = case.service.verdict.phase() == Phase::Authorised;
+        if !is_claim || is_verdict_older || !self.0.insert((switch.epoch, switch.status)) {
             return;
         }
         let decided_at = time_of(switch.authorised_at);

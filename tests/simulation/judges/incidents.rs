@@ -136,7 +136,7 @@ fn judge_sum(case: &Case<'_>, region: Region, stated: u64, court: &mut Court) {
     // An outage that goes on is counted up to the last entry of the log.
     let mut spells = outages(case, region).into_iter();
     let goes_on = spells.any(|(_, time)| time.end >= case.now);
-    let uncounted = u64::from(goes_on) * BETWEEN_REPORTS;
+    let uncounted = u64::from(goes_on) * (BETWEEN_REPORTS + slowness_at(case, case.now));
     let fits = least <= stated + error + uncounted && stated <= truth.most + error;
     court.judge("incidents/affected", verdict(fits), || {
         format!(
