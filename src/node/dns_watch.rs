@@ -146,8 +146,10 @@ impl Node {
         let mut opinion = self.raft.with_machine(judge);
         // A node that has missed a switch would call the new region wrong.
         if opinion.as_ref().is_some_and(DnsOpinion::is_wrong) {
-            let is_current = self.confirm_state().await.is_ok();
-            opinion = self.raft.with_machine(judge).filter(|_| is_current);
+            opinion = match self.confirm_state().await {
+                Ok(()) => self.raft.with_machine(judge),
+                Err(_) => None,
+            };
         }
         (service, dns, opinion)
     }

@@ -63,20 +63,14 @@ fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
         let is_found = delivery.found_targets().any(|it| it.region == *region);
         return is_found && !service.has_traffic(region);
     }
-    if service.has_traffic(region) && delivery.records().iter().any(has_arrived) {
-        return false;
-    }
     let target = TargetName::region(region);
     let has_region = |line: &NameserverLine| answers(service, line, &target);
-    let records = delivery.records().iter();
-    let mut present_lines = records.clone().flat_map(RecordDelivery::answers);
-    if service.has_traffic(region) && present_lines.any(has_region) {
+    let leads_there =
+        |record: &RecordDelivery| has_arrived(record) || record.answers().iter().any(has_region);
+    if service.has_traffic(region) && delivery.records().iter().any(leads_there) {
         return false;
     }
-    // The first write may have to create the records.
-    let is_adopting =
-        service.open().is_some_and(|it| it.cause == Cause::Adopt) && !service.is_only_observed();
-    let may_be_new = is_adopting || records.clone().all(may_be_missing);
+    let may_be_new = may_lack_records(service);
     !switches_since_publication(service).any(|switch| {
         let lines = &switch.evidence.get().answers;
         // A new service begins with what its records have long answered.
@@ -106,9 +100,17 @@ fn has_arrived(record: &RecordDelivery) -> bool {
         || record.answers().iter().any(|line| line.agrees)
 }
 
-/// Whether the first write of a record has failed, and the nameservers had no values for it then.
-fn may_be_missing(record: &RecordDelivery) -> bool {
-    record.was_never_held() && record.error().is_some() && record.answers().is_empty()
+/// Whether the first write, which may have to create the records, is still under way or has failed.
+fn may_lack_records(service: &ServiceState) -> bool {
+    let open_cause = service.open().map(|switch| &switch.cause);
+    if open_cause == Some(&Cause::Adopt) && !service.is_only_observed() {
+        return true;
+    }
+    // After a failure, the leader logs the nameservers' answers only if they have values.
+    let is_missing = |record: &RecordDelivery| {
+        record.was_never_held() && record.error().is_some() && record.answers().is_empty()
+    };
+    service.delivery().records().iter().all(is_missing)
 }
 
 fn has_only_foreign_values(service: &ServiceState) -> bool {
