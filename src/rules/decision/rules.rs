@@ -59,7 +59,7 @@ rules! {
     GateLag = "gate:dynamodb-lag",
     /// A quorum of sites sees the active region exceed a `fall` such as "5 of 20".
     ActiveDegraded = "active-degraded",
-    /// The candidate is not degraded itself, see `degradation`.
+    /// The candidate is not degraded itself.
     CandidateClean = "candidate-clean",
     /// The candidate is not drained, or it is the last resort of a failover.
     Drained = "drained",

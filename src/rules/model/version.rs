@@ -226,6 +226,11 @@ impl Version {
         self >= Self::V3
     }
 
+    /// Whether a server that has never passed stays out of the records while traffic is spread.
+    pub(crate) fn spreads_over_no_stranger(self) -> bool {
+        self >= Self::V3
+    }
+
     /// Whether web servers may forward their visitors. The probes of earlier nodes would be forwarded too.
     pub fn allows_forwarding(self) -> bool {
         self >= Self::V3

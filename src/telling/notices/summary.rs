@@ -136,7 +136,8 @@ impl ClusterState {
                 .filter_map(|name| incident?.services.get(name))
         };
         // One restless service must not delay the resolution for all others.
-        let flaps = impacts().filter(|it| it.relapses > 0).count() * 2 > group.services.len();
+        let restless = impacts().filter(|it| it.relapses > 0 && !it.is_removed);
+        let flaps = restless.count() * 2 > group.services.len();
         let ended = impacts().filter_map(|it| it.ended).max();
         let may_end = !flaps || ended.is_none_or(|ended| now.since(ended) >= SAME_OUTAGE);
         let expects_more = self.begins_to_fail(region);
@@ -291,6 +292,11 @@ impl ClusterState {
             (
                 Rank::Trouble,
                 format!("switched to {placement}, but DNS does not answer that yet"),
+            )
+        } else if service.has_foreign_values() {
+            (
+                Rank::Trouble,
+                format!("traffic belongs in {placement}, but a record has somebody else's values"),
             )
         } else if !impact.is_some_and(|(_, it)| it.awaits_way_back(region)) {
             (

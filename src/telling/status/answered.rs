@@ -102,15 +102,12 @@ fn has_arrived(record: &RecordDelivery) -> bool {
 
 /// Whether the first write, which may have to create the records, is still under way or has failed.
 fn may_lack_records(service: &ServiceState) -> bool {
-    let open_cause = service.open().map(|switch| &switch.cause);
-    if open_cause == Some(&Cause::Adopt) && !service.is_only_observed() {
-        return true;
-    }
-    // After a failure, the leader logs the nameservers' answers only if they have values.
-    let is_missing = |record: &RecordDelivery| {
-        record.was_never_held() && record.error().is_some() && record.answers().is_empty()
-    };
-    service.delivery().records().iter().all(is_missing)
+    // After a failed write, the leader logs the nameservers' answers only if they have values.
+    let is_unseen =
+        |record: &RecordDelivery| record.was_never_held() && record.answers().is_empty();
+    let is_adopting = service.open().is_some_and(|it| it.cause == Cause::Adopt);
+    !service.is_only_observed()
+        && (is_adopting || service.delivery().records().iter().all(is_unseen))
 }
 
 fn has_only_foreign_values(service: &ServiceState) -> bool {

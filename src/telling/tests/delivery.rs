@@ -120,3 +120,24 @@ fn drift_is_over_only_when_the_nameservers_answer_the_decision_that_replaced_it(
     answers(&mut cluster, 1, "new");
     assert!(cluster.telling().is_over(&drift));
 }
+
+#[test]
+fn no_region_is_answered_while_the_first_write_of_a_record_hangs() {
+    let mut cluster = Cluster::three();
+    cluster.apply_service(&service("app", &["eu", "us"]));
+    let eu = "eu".parse().unwrap();
+    let adoption = cluster.service("app").next_intent(&eu, Cause::Adopt);
+    cluster.apply(Action::Authorise(adoption));
+    all_see(&mut cluster, US, Outcome::Pass);
+    let switch = cluster.manual("app", "us", &[]);
+    assert_eq!(cluster.apply(switch), Response::Authorised(Epoch(2)));
+
+    let answered = |cluster: &Cluster| {
+        let telling = cluster.telling();
+        join(telling.answered_regions(cluster.service("app")), " ")
+    };
+    assert_eq!(answered(&cluster), "");
+    holds(&mut cluster, 0);
+    answers(&mut cluster, 0, "new");
+    assert_eq!(answered(&cluster), "us");
+}

@@ -64,12 +64,10 @@ fn option(argument: &Arg) -> [String; 2] {
 
     let help = argument.get_long_help().or(argument.get_help());
     let mut meaning = help.map(ToString::to_string).unwrap_or_default();
-    if let Some(default) = argument
-        .get_default_values()
-        .first()
-        .filter(|_| takes_value)
-    {
-        meaning = format!("{meaning} [default: {}]", default.display());
+    let defaults = argument.get_default_values();
+    if takes_value && !defaults.is_empty() {
+        let defaults = quorate::rules::join(defaults.iter().map(|it| it.display()), ", ");
+        meaning = format!("{meaning} [default: {defaults}]");
     }
     if let Some(variable) = argument.get_env() {
         meaning = format!("{meaning} [environment: `{}`]", variable.display());

@@ -303,11 +303,12 @@ fn unconfirmed_answers(case: &Case<'_>) -> Vec<(Servers, Range<u64>)> {
                 .any(|command| command.changes_members() || matches!(command, Command::Lead(_)));
         if may_lack_leader {
             // A slow disk delays the entry that says so, while reads stay quick.
+            let led = logged_by(case, at).unwrap_or(case.now);
             let spells = case.world.faults.spells();
             let slow = spells
-                .filter(|(_, time)| is_disturbed(time))
+                .filter(|(_, time)| is_disturbed(time) || time.contains(&led))
                 .map(|(fault, _)| fault.slowness());
-            logged_by(case, at).unwrap_or(case.now) + slow.max().unwrap_or(0) / 2
+            led + slow.max().unwrap_or(0) / 2
         } else {
             at + 500
         }

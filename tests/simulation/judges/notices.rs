@@ -153,11 +153,13 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
                 .iter()
                 .all(|id| !scene.world.nodes[id].is_lost)
     };
+    // The page of an outage also takes the services for which its region fails later.
+    let is_of_region = notice.is_summary() && notice.topic == "region-down";
     let mut services = scene
         .seen
         .services
         .iter()
-        .filter(|(app, _)| notice.app.is_none_or(|own| own == **app))
+        .filter(|(app, _)| is_of_region || notice.app.is_none_or(|own| own == **app))
         .peekable();
     if notice.app.is_none() && services.peek().is_none() || notice.topic == "version" {
         return false;

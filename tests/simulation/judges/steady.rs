@@ -113,7 +113,9 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     let mut turns: Vec<_> = failovers_within(SWING.1).map(pb::Switch::from).collect();
     turns.dedup();
     let is_going_on = failovers_within(TURN).count() > 1;
-    if decision.cause == "failover" && is_going_on && turns.len() >= SWING.0 {
+    // The alarm begins when the first region dies again, and may arrive just after that failover.
+    let enough = SWING.0.max(case.file.servers.regions().count() + 2);
+    if decision.cause == "failover" && is_going_on && turns.len() >= enough {
         court.require("11/swing", case.world.inbox.has_alarm(case.app), || {
             "regions die in turn as they get the traffic, and no alarm is on".to_owned()
         });

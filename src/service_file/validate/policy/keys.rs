@@ -160,7 +160,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Duration(Duration::from_secs(1), DAY),
         default: Fallback::Duration(PUBLICATION_LIMIT),
         needs: &[Need::Records],
-        meaning: "how long the nameservers may take to answer a switch before the service is [stuck](outage.md#it-has-switched-and-users-still-get-errors). A slow provider [raises the default](plan.md#how-long-a-failover-takes)",
+        meaning: "how long the nameservers may take to answer a switch before the service is [stuck](outage.md#it-has-switched-and-users-still-get-errors). At a slow provider such as OVH, the default is higher",
         read: |reader, policy| policy.max_publication = reader.written_duration(),
         show: |service| human_duration(service.policy.publication_limit(None)),
     },
