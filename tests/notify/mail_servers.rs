@@ -21,9 +21,11 @@ pub const PASSWORD: &str = "correct-horse-7";
 
 /// The channel of the guide, with the right password and the authority in `dir`.
 pub fn settings(dir: &Path, port: u16) -> String {
-    write_secret(&dir.join("smtp-password"), PASSWORD);
-    let channel =
-        block("[notify.mail]", dir).replace("smtp.example.com", &format!("127.0.0.1:{port}"));
+    let password = dir.join("smtp-password");
+    write_secret(&password, PASSWORD);
+    let channel = block("[notify.mail]", dir)
+        .replace("smtp-password", password.to_str().unwrap())
+        .replace("smtp.example.com", &format!("127.0.0.1:{port}"));
     assert!(channel.contains("server = \"127.0.0.1:"));
     format!("{channel}ca = '{}/ca.crt'\n", dir.display())
 }

@@ -66,6 +66,7 @@ fn every_snapshot_keeps_its_bytes_and_continues_to_the_same_results() {
 }
 
 #[test]
+#[ignore = "tier: changed"]
 fn the_logs_reach_the_commands_causes_and_refusals() {
     for ((release, log), (_, version)) in LOGS.iter().zip(RELEASES) {
         let reached: BTreeSet<_> = log.iter().flat_map(coverage::reached_by).collect();
