@@ -356,6 +356,8 @@ impl Stage {
         let mut entries = ask(&audit)["entries"].take();
         let list = entries.as_array_mut().expect("a list");
         list.retain(|entry| entry["action"] != "take-version");
+        // It takes the place of the oldest of the 50 that the command lists.
+        list.truncate(49);
         json!({
             "verdict": pick(&verdict["verdict"], &["epoch", "active_region", "frozen"]),
             "switches": pick_each(&switches["switches"], &["epoch", "cause", "from", "to", "status"]),

@@ -22,7 +22,7 @@ const LONG_PAUSE: u64 = 90_000;
 /// The page may be a second old.
 const PAGE_DELAY: u64 = 1_100;
 /// The answers of one look come from different moments, so a difference counts only if it stays.
-const LOOKS: usize = 3;
+const LOOKS: usize = 5;
 
 pub struct Outputs {
     pub status: pb::GetStatusResponse,
@@ -71,7 +71,8 @@ impl Clients {
             if is_agreed || looks.len() == LOOKS {
                 return Ok(looks);
             }
-            pause(PAGE_DELAY).await;
+            // Equal pauses can keep step with a finding that comes and goes with the reports.
+            pause(PAGE_DELAY + 150 * looks.len() as u64).await;
         }
     }
 
