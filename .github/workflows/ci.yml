@@ -18,9 +18,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     # The tests install Debian's servers as root. The init process collects the programs that they kill.
+    # They need privileges for user namespaces, a small tmpfs, and XFS on a loop device.
     container:
       image: rust:1.95-bookworm
-      options: --init --shm-size 1g
+      options: --init --shm-size 1g --privileged
     steps:
       - uses: actions/checkout@v5
         with:
