@@ -151,7 +151,7 @@ impl<'a> Checks<'a> {
             Some(_) if self.placer.servers_to_leave_out(region).contains(&address) => None,
             Some(_) => Some(Sentence::ServerLastResort(address.to_string())),
             None if server.health == TargetHealth::Down
-                && self.placer.strangers(region).contains(&address) =>
+                && self.placer.is_stranger(region, address) =>
             {
                 let tally = self.health.tally_of_stranger(region, address);
                 Some(Sentence::NeverPassed(address.to_string(), tally))

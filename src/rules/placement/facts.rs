@@ -100,7 +100,7 @@ impl<'a> Placer<'a> {
             .filter(|_| !self.is_spread_over(&name));
 
         let has_traffic = service.has_traffic(&region.name);
-        let is_stranger = self.strangers(region).contains(&address);
+        let is_stranger = self.is_stranger(region, address);
         let may_arrive = |current: &CurrentVerdict| {
             let may_be_up = current.down_since().is_none()
                 && !service.is_partly_up(&region.name)
@@ -147,6 +147,10 @@ impl<'a> Placer<'a> {
         } else {
             BTreeSet::new()
         }
+    }
+
+    pub(crate) fn is_stranger(&self, region: &Region, address: IpAddr) -> bool {
+        self.strangers(region).contains(&address)
     }
 
     /// Their failures make no region down, because a new file must not cause a failover. They only cost the server its place.

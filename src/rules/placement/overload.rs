@@ -58,14 +58,14 @@ impl Placer<'_> {
         let was_dead_before = service
             .target_down_since(target)
             .is_some_and(|since| since < swing.first)
-            || self.version.spreads_over_no_stranger() && self.is_stranger(target);
+            || self.version.spreads_over_no_stranger() && self.is_strange_server(target);
         swings(target) || swings(&TargetName::region(&target.region)) && !was_dead_before
     }
 
-    fn is_stranger(&self, target: &TargetName) -> bool {
+    fn is_strange_server(&self, target: &TargetName) -> bool {
         let region = self.service.config().region(&target.region);
         let server = region.zip(target.server);
-        server.is_some_and(|(region, address)| self.strangers(region).contains(&address))
+        server.is_some_and(|(region, address)| self.is_stranger(region, address))
     }
 
     /// The servers that have left the records again and again.

@@ -293,10 +293,10 @@ impl ClusterState {
                 Rank::Trouble,
                 format!("switched to {placement}, but DNS does not answer that yet"),
             )
-        } else if service.has_foreign_values() {
+        } else if service.has_drift() {
             (
                 Rank::Trouble,
-                format!("traffic belongs in {placement}, but a record has somebody else's values"),
+                format!("traffic belongs in {placement}, but somebody else has changed a record"),
             )
         } else if !impact.is_some_and(|(_, it)| it.awaits_way_back(region)) {
             (

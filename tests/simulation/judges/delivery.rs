@@ -6,6 +6,7 @@ use quorate::proto::v1::{Phase, SwitchStatus};
 
 use super::case::{Case, Route};
 use super::court::{Court, Excuse, unless};
+use crate::model::steps::host::Host;
 use crate::simulation::clock::time_of;
 use crate::simulation::world::records::{StoredRecord, Version};
 
@@ -149,7 +150,16 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
     }
 }
 
-/// After a restore, an unread record or the backup may show that steps have led elsewhere.
+/// Whether there is a fence, and no watchdog that has armed it reaches the nodes.
+fn are_watchdogs_silent(case: &Case<'_>) -> bool {
+    let reports = |region| {
+        let host = &case.world.actions.writers[&case.app][&region].host;
+        host.as_ref().is_some_and(Host::is_armed) && case.world.hears_watchdog(case.app, region)
+    };
+    case.file.has("fence") && !case.file.servers.regions().any(reports)
+}
+
+/// After a restore, an unread record or the backup may show that steps have led elsewhere. So may a silent watchdog.
 fn may_miss_promotion(case: &Case<'_>, route: Route<'_>) -> bool {
     let mut routes = case.routes().into_iter();
     let fence = route.record.and_then(|(_, record)| record.fence.as_ref());
@@ -157,7 +167,8 @@ fn may_miss_promotion(case: &Case<'_>, route: Route<'_>) -> bool {
     let mut runs = runs.filter(|run| fence.is_none_or(|fence| run.epoch >= fence.epoch.0));
     case.world.restored_at.is_some()
         && case.file.has("steps")
-        && (routes.any(|other| case.time_to_write(other, false).is_err())
+        && (are_watchdogs_silent(case)
+            || routes.any(|other| case.time_to_write(other, false).is_err())
             || runs
                 .any(|run| run.app == case.app && !route.traffic.servers.meets(run.to.servers())))
 }

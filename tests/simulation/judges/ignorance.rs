@@ -7,7 +7,7 @@ use super::case::Case;
 use super::court::{Court, Excuse};
 use super::quorum::memory;
 use super::truthful::CHECK;
-use crate::simulation::script::{Fault, Seat};
+use crate::simulation::script::Fault;
 
 /// The observer has had no confirmed answer if its last one is older.
 const READ_PAUSE: u64 = 2_000;
@@ -62,12 +62,7 @@ fn can_have_leader(case: &Case<'_>) -> bool {
     let present = || case.voters().filter(|machine| !machine.is_lost);
     let faults = &case.world.faults;
     present().any(|leader| {
-        // It opens the connections, so its own closed port keeps only the others' reports away.
-        let connects = |other: Seat| {
-            faults.links(leader.seat, other)
-                || faults.has(&Fault::ClosedPort(leader.seat)) && faults.has_power(other)
-        };
-        let reached = present().filter(|other| connects(other.seat));
+        let reached = present().filter(|other| faults.connects(leader.seat, other.seat));
         reached.count() * 2 > case.seen.voters.len()
     })
 }

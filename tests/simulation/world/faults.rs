@@ -107,11 +107,19 @@ impl Faults {
 
     /// Whether both run, and messages pass in both directions.
     pub fn links(&self, one: Seat, other: Seat) -> bool {
+        self.connects(one, other) && self.connects(other, one)
+    }
+
+    /// Whether one can call the other and gets answers. Its own closed port does not hinder that.
+    pub fn connects(&self, one: Seat, other: Seat) -> bool {
+        let half_cuts = |fault: &Fault| {
+            *fault != Fault::ClosedPort(one)
+                && [Some(one), Some(other)].contains(&fault.half_cut_node())
+        };
         self.has_power(one)
             && self.has_power(other)
             && !self.pauses(one, other)
-            && (one == other
-                || !self.any(|fault| [Some(one), Some(other)].contains(&fault.half_cut_node())))
+            && (one == other || !self.any(half_cuts))
             && !self.any(|fault| fault.drops(one, other) || fault.drops(other, one))
     }
 }
