@@ -178,7 +178,9 @@ impl<L: Log> Leader<L> {
             );
             self.report_drift(&service, Drift::Behind(behind), &answers)
                 .await?;
-        } else if let Some(unpublished) = Box::pin(self.unpublished(&service, &readings)).await {
+        } else if self.log.with_state(|state| state.is_restore_unconfirmed())
+            && let Some(unpublished) = Box::pin(self.unpublished(&service, &readings)).await
+        {
             let older: Vec<_> = unpublished
                 .iter()
                 .map(|(record, it)| (*record, Some(it)))
@@ -193,6 +195,15 @@ impl<L: Log> Leader<L> {
             self.report_drift(&service, Drift::None, &[]).await?;
         }
         if service.placement() == Some(&to) {
+            return Ok(());
+        }
+        // Another system's switch has moved no user before it is published.
+        if service.config().observe_only
+            && service.primary().is_some()
+            && Box::pin(self.unpublished(&service, &readings))
+                .await
+                .is_some()
+        {
             return Ok(());
         }
 
@@ -223,15 +234,12 @@ impl<L: Log> Leader<L> {
         Ok(())
     }
 
-    /// What the nameservers answer after a restore, if none has what the provider holds. The lost nodes may have just written that.
+    /// What the nameservers answer, if none has what the provider holds. Lost nodes or another system may have just written that.
     async fn unpublished<'r>(
         &self,
         service: &ServiceState,
         readings: &'r [(Record, Reading)],
     ) -> Option<Vec<(&'r Record, RrSet)>> {
-        if !self.log.with_state(|state| state.is_restore_unconfirmed()) {
-            return None;
-        }
         let mut late = vec![];
         for (record, reading) in readings {
             let held = reading.rrset.as_ref()?;

@@ -76,7 +76,7 @@ fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
         // A new service begins with what its records have long answered.
         let is_first =
             switch.cause == Cause::Adopt && service.switches().all(|it| it.epoch >= switch.epoch);
-        // While Quorate only reads the records, it asks no nameserver.
+        // While Quorate only reads the records, it logs no answer of a nameserver.
         let was_asked = switch.written.is_some() && switch.answered().is_some();
         let is_published = was_asked || is_first && !may_be_new && lines.is_empty();
         lines.iter().any(has_region) || is_published && switch.placement().has(region)
