@@ -933,6 +933,14 @@ impl Node {
 
     /// Its metrics.
     pub fn metrics(&self) -> String {
+        if self.place.has_https {
+            let request = https_client(&self.home.join("ca.crt"))
+                .get(format!("https://{}/metrics", self.http))
+                .bearer_auth(HTTP_TOKEN);
+            let answer = async { request.send().await?.text().await };
+            let runtime = tokio::runtime::Handle::current();
+            return tokio::task::block_in_place(|| runtime.block_on(answer)).expect("the metrics");
+        }
         let mut answer = String::new();
         self.get("/metrics", "")
             .read_to_string(&mut answer)

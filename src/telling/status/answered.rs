@@ -59,6 +59,10 @@ fn is_awaited(service: &ServiceState, region: &RegionName) -> bool {
     {
         return false;
     }
+    // The switches of a backup may never have been written. Only what the leader has read counts.
+    if service.placement().is_none() {
+        return true;
+    }
     if service.open().is_none() {
         let is_found = delivery.found_targets().any(|it| it.region == *region);
         return is_found && !service.has_traffic(region);
