@@ -82,16 +82,14 @@ fn drained_region(case: &Case<'_>, page: &Notice) -> Option<Region> {
 
 /// Quorate does not know at once that the nameservers have followed.
 fn may_have_users(case: &Case<'_>, region: Region) -> Result<(), Excuse> {
+    // With slow disks, the page about the last users comes after they have left.
+    let lately = case.ago(20_000 + case.slowness());
     let mut routes = case.routes().into_iter();
     let may_be_answered = case.world.records.served(case.app).meets(region.servers())
         || routes.any(|route| route.traffic.servers.meets(region.servers()))
-        || case
-            .service
-            .switches_since(case.ago(20_000))
-            .next()
-            .is_some()
+        || case.service.switches_since(lately).next().is_some()
         || case.service.verdict.phase() != Phase::Serving
         || case.poll.primary == Some(region)
-        || case.had_edit(case.ago(20_000));
+        || case.had_edit(lately);
     unless(may_be_answered, "users may still be sent there")
 }
