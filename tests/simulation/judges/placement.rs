@@ -88,8 +88,15 @@ fn judge_rest(case: &Case<'_>, route: Route<'_>, primary: Region, court: &mut Co
 fn judge_drain(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Court) {
     if case.is_drained(region) {
         let needs_join = case.is_in_window() && case.file.has("active");
-        let limit =
-            unless(needs_join, "a maintenance window").and(time_to_leave(case, route, region));
+        let may_miss_restore = case.world.restored_at.is_some()
+            && case.file.has("fence")
+            && !case.world.hears_watchdog(case.app, region);
+        let limit = unless(needs_join, "a maintenance window")
+            .and(unless(
+                may_miss_restore,
+                "its watchdog may have missed the restore",
+            ))
+            .and(time_to_leave(case, route, region));
         let limit = limit.and_then(|time| Ok(time + time_to_call_grey(case, region)?));
         case.owe_or_show(
             court,
