@@ -10,8 +10,9 @@ use super::adopt_choice::{Found, split_off_foreign};
 use super::background::in_turn;
 use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
+use super::publication::Publication;
 use super::write::{Obstacle, TEXT_LIMIT};
-use super::{Leader, LeadershipLost, Log, NameData, UNCONFIRMED_PAUSE};
+use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
 use quorate_base::process::{Purpose, with_purpose};
 use quorate_providers::budget::Lane;
 use quorate_providers::{FenceReading, Reading};
@@ -166,6 +167,16 @@ impl<L: Log> Leader<L> {
             };
             to = first;
         }
+        let is_restored = self.log.with_state(|state| state.is_restore_unconfirmed());
+        let is_outside_switch = service.config().observe_only
+            && service.primary().is_some()
+            && service.placement() != Some(&to);
+        // Lost nodes or another system may have just written the records.
+        let publication = if is_restored || is_outside_switch {
+            Box::pin(self.publication(name, &readings)).await
+        } else {
+            Publication::default()
+        };
         if service.is_only_observed() && !foreign.is_empty() {
             let what = describe_answers(&answers_of(&foreign));
             self.report_drift(&service, Drift::Foreign(what), &answers)
@@ -178,18 +189,17 @@ impl<L: Log> Leader<L> {
             );
             self.report_drift(&service, Drift::Behind(behind), &answers)
                 .await?;
-        } else if self.log.with_state(|state| state.is_restore_unconfirmed())
-            && let Some(unpublished) = Box::pin(self.unpublished(&service, &readings)).await
-        {
-            let older: Vec<_> = unpublished
+        } else if is_restored && publication.has_late_nameserver {
+            let answered: Vec<_> = publication
+                .answers
                 .iter()
                 .map(|(record, it)| (*record, Some(it)))
                 .collect();
             let behind = format!(
-                "the provider holds {to}, but has not published it: {}",
-                describe_answers(&older)
+                "the provider holds {to}, but has not published it everywhere: {}",
+                describe_answers(&answered)
             );
-            self.report_drift(&service, Drift::Behind(behind), &older)
+            self.report_drift(&service, Drift::Behind(behind), &answered)
                 .await?;
         } else {
             self.report_drift(&service, Drift::None, &[]).await?;
@@ -198,12 +208,7 @@ impl<L: Log> Leader<L> {
             return Ok(());
         }
         // Another system's switch has moved no user before it is published.
-        if service.config().observe_only
-            && service.primary().is_some()
-            && Box::pin(self.unpublished(&service, &readings))
-                .await
-                .is_some()
-        {
+        if is_outside_switch && publication.has_unpublished_record {
             return Ok(());
         }
 
@@ -232,27 +237,6 @@ impl<L: Log> Leader<L> {
             _ => {}
         }
         Ok(())
-    }
-
-    /// What the nameservers answer, if none has what the provider holds. Lost nodes or another system may have just written that.
-    async fn unpublished<'r>(
-        &self,
-        service: &ServiceState,
-        readings: &'r [(Record, Reading)],
-    ) -> Option<Vec<(&'r Record, RrSet)>> {
-        let mut late = vec![];
-        for (record, reading) in readings {
-            let held = reading.rrset.as_ref()?;
-            for reply in self.answers(&service.config().name, record, held).await {
-                match reply.data {
-                    Some(NameData::Values(found)) if found.values == held.values => return None,
-                    Some(NameData::Values(found)) => late.push((record, found)),
-                    Some(NameData::Alias) | None => {}
-                }
-            }
-        }
-        late.dedup();
-        (!late.is_empty()).then_some(late)
     }
 
     /// The servers of new records, chosen as for any other write. `None` if the service has changed meanwhile.

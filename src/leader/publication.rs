@@ -4,10 +4,52 @@ use futures::future::try_join_all;
 
 use super::delivery::{AssignedRecord, Assignment};
 use super::write::{Interruption, Order};
-use super::{Leader, Log, NameserverReply};
+use super::{Leader, Log, NameData, NameserverReply};
+use quorate_providers::Reading;
 use quorate_rules::{Record, RecordReport, RrSet, Sabotage, ServiceName, ServiceState};
 
+/// How far the nameservers have followed records that Quorate only reads.
+#[derive(Default)]
+pub(super) struct Publication<'r> {
+    /// The different answers for each record.
+    pub answers: Vec<(&'r Record, RrSet)>,
+    /// A nameserver answers other values than its provider holds.
+    pub has_late_nameserver: bool,
+    /// For some record, all do.
+    pub has_unpublished_record: bool,
+}
+
 impl<L: Log> Leader<L> {
+    /// Compares what the providers hold with what their nameservers answer.
+    pub(super) async fn publication<'r>(
+        &self,
+        name: &ServiceName,
+        readings: &'r [(Record, Reading)],
+    ) -> Publication<'r> {
+        let mut publication = Publication::default();
+        for (record, reading) in readings {
+            let Some(held) = &reading.rrset else { continue };
+            let mut found: Vec<RrSet> = vec![];
+            for reply in self.answers(name, record, held).await {
+                if let Some(NameData::Values(answer)) = reply.data
+                    && found.iter().all(|known| known.values != answer.values)
+                {
+                    found.push(answer);
+                }
+            }
+            if found.is_empty() {
+                found.push(held.clone());
+            }
+
+            let is_late = |answer: &RrSet| answer.values != held.values;
+            publication.has_late_nameserver |= found.iter().any(is_late);
+            publication.has_unpublished_record |= found.iter().all(is_late);
+            let answers = found.into_iter().map(|answer| (record, answer));
+            publication.answers.extend(answers);
+        }
+        publication
+    }
+
     /// One round of questions about these records. The state says what follows from the answers.
     pub(super) async fn ask_nameservers(
         &self,

@@ -88,7 +88,8 @@ fn judge_rest(case: &Case<'_>, route: Route<'_>, primary: Region, court: &mut Co
 fn judge_drain(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Court) {
     if case.is_drained(region) {
         let needs_join = case.is_in_window() && case.file.has("active");
-        let may_miss_restore = case.world.restored_at.is_some()
+        let is_unheard_since = |at: u64| case.writer(region).reported_at <= at;
+        let may_miss_restore = case.world.restored_at.is_some_and(is_unheard_since)
             && case.file.has("fence")
             && !case.world.hears_watchdog(case.app, region);
         let limit = unless(needs_join, "a maintenance window")
