@@ -105,13 +105,10 @@ impl Plan {
             return changes;
         };
         if self.service.config().observe_only {
-            changes.push(change(
-                Subject::Record,
-                None,
-                format!("{} ({placement})", describe_answers(&found)),
-                "",
-                false,
-            ));
+            if !found.is_empty() {
+                let detail = format!("{} ({placement})", describe_answers(&found));
+                changes.push(change(Subject::Record, None, detail, "", false));
+            }
             return changes;
         }
         let config = self.service.config();
