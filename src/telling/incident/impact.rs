@@ -131,16 +131,16 @@ impl Impact {
         }
     }
 
-    /// The beginning of the last wave before this elapsed time.
-    pub(crate) fn wave_before(&self, time: u64) -> Option<u64> {
-        let starts = self.down_spans().into_iter().map(|span| span.start);
-        starts.filter(|start| *start <= time).max()
+    /// The last wave that began before this elapsed time.
+    pub(crate) fn wave_before(&self, time: u64) -> Option<Range<u64>> {
+        let earlier = self.down_spans().into_iter().filter(|it| it.start <= time);
+        earlier.max_by_key(|span| span.start)
     }
 
     /// When the last wave began.
     pub fn last_failure(&self) -> Moment {
-        let began = self.wave_before(ENDLESS);
-        began.map_or(self.first_failure, |began| self.verdict.moved_to(began))
+        let last = self.wave_before(ENDLESS);
+        last.map_or(self.first_failure, |wave| self.verdict.moved_to(wave.start))
     }
 
     /// `ttl` is the highest one that a nameserver may answer now.

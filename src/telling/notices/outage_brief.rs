@@ -51,7 +51,11 @@ impl ClusterState {
         let clock = &self.outages().clock;
         let said = group.first_said.map_or(now, |at| clock.moment(at)).elapsed;
         let waves = impacts.clone().filter_map(|it| it.wave_before(said));
-        let since = waves.min().filter(|_| self.version().number.has_briefs());
+        // So has a service that this wave has reached only later.
+        let newest = waves.clone().map(|wave| wave.start).max();
+        let present = waves.filter(|wave| Some(wave.end) >= newest);
+        let since = present.map(|wave| wave.start).min();
+        let since = since.filter(|_| self.version().number.has_briefs());
         let since = since.unwrap_or_default();
         let affected = |impact: &Impact| impact.affected.sum(since, now.elapsed);
         Some(Toll {

@@ -35,10 +35,12 @@ impl ClusterState {
 
         let dead = dead_servers(service, newest);
         let is_open = alike.iter().any(|(_, switch)| is_open(switch));
+        // A summary can come late, also from a backup.
+        let is_present = alike.iter().all(|(own, it)| own.primary() == Some(&it.to));
         let drops = subject.with("drops", "drop");
         let title = match Vec::from_iter(&dead)[..] {
             _ if prospects.iter().any(Prospect::needs_person) => title_of_alarm(&prospects),
-            [] => title_of_move(&subject, newest, is_open),
+            [] => title_of_move(&subject, newest, is_open, is_present),
             [server] => format!("Server {server} is down: {drops} it"),
             _ => format!("{} servers are down: {drops} them", dead.len()),
         };
@@ -55,12 +57,14 @@ impl ClusterState {
         }
         let is_planned = topics.iter().all(|topic| topic.is_planned());
         let priority = match (is_planned && dead.is_empty(), is_open) {
-            (false, _) => Priority::Later,
+            (false, _) => situation.priority.min(Priority::Later),
             (true, true) => Priority::Info,
             (true, false) => Priority::Good,
         };
         let next_step = match newest.cause {
-            Cause::Outside => "Nothing to do, if that change was intended.",
+            Cause::Outside if priority != Priority::Act => {
+                "Nothing to do, if that change was intended."
+            }
             _ => word_priority(priority),
         };
         let lines = [situation.users, reason, next_step.to_owned()];
@@ -90,7 +94,7 @@ fn dead_servers(service: &ServiceState, switch: &Switch) -> BTreeSet<IpAddr> {
     dead
 }
 
-fn title_of_move(subject: &Subject, switch: &Switch, is_open: bool) -> String {
+fn title_of_move(subject: &Subject, switch: &Switch, is_open: bool, is_present: bool) -> String {
     let to = switch.placement();
     match switch.status() {
         SwitchStatus::Simulated => format!("{subject} would have moved to region {to}"),
@@ -99,6 +103,7 @@ fn title_of_move(subject: &Subject, switch: &Switch, is_open: bool) -> String {
             format!("The switch of {subject} to {to} was called off")
         }
         SwitchStatus::Superseded => format!("The switch of {subject} to {to} was replaced"),
+        _ if !is_present => format!("Earlier, {subject} moved to region {to}"),
         _ => format!("{} in region {to}", subject.with("now runs", "now run")),
     }
 }

@@ -52,6 +52,8 @@ pub(crate) enum Course {
     /// With the provider that fails or is late.
     Stuck(Option<String>),
     Drift,
+    /// With the drained region that, or whose server, was stopped before caches had followed.
+    StoppedEarly(String),
     Unexplained,
 
     // The others need no person.
@@ -81,14 +83,15 @@ impl Course {
             Self::Blocked(_) => (7, "blocked"),
             Self::Stuck(_) => (8, "stuck"),
             Self::Drift => (9, "drift"),
-            Self::Unexplained => (10, "unexplained"),
-            Self::Steps(_) => (11, "steps"),
-            Self::Waiting(_) => (12, "waiting"),
-            Self::Deciding => (13, "deciding"),
-            Self::Publishing(_) => (14, "publishing"),
-            Self::Deploy => (15, "deploy"),
-            Self::Caches(_) => (16, "caches"),
-            Self::Settled => (17, "settled"),
+            Self::StoppedEarly(_) => (10, "stopped-early"),
+            Self::Unexplained => (11, "unexplained"),
+            Self::Steps(_) => (12, "steps"),
+            Self::Waiting(_) => (13, "waiting"),
+            Self::Deciding => (14, "deciding"),
+            Self::Publishing(_) => (15, "publishing"),
+            Self::Deploy => (16, "deploy"),
+            Self::Caches(_) => (17, "caches"),
+            Self::Settled => (18, "settled"),
         }
     }
 
@@ -149,6 +152,9 @@ impl ClusterState {
         let users = self.users(service, findings);
         let (course, recovery) = match self.wait_for_person(service) {
             Some(course) => (course, None),
+            None if users == Users::Cached && has(findings, FindingKind::STUCK) => {
+                (course_of_stuck(service), None)
+            }
             None if users == Users::Cached => self.course_of_caches(service),
             None if users.suffer() => self.course_of_harm(service, findings),
             None => (Course::Settled, None),
@@ -215,13 +221,17 @@ impl ClusterState {
         service: &ServiceState,
         findings: &[Finding],
     ) -> (Course, Option<Recovery>) {
-        let has = |kind| findings.iter().any(|finding| finding.kind == kind);
-        let mut harms = findings.iter().filter(|finding| finding.harm().is_some());
+        let has = |kind| has(findings, kind);
+        let harms = || findings.iter().filter(|finding| finding.harm().is_some());
         let failover = failover_status(self, service);
-        let course = if service.deploying_since().is_some() && harms.all(|it| it.is_planned) {
+        let course = if service.deploying_since().is_some() && harms().all(|it| it.is_planned) {
             Course::Deploy
         } else if are_all_down(service) {
             Course::AllDown
+        } else if harms().all(|it| it.kind == FindingKind::STOPPED_EARLY)
+            && let Some(stopped) = harms().next()
+        {
+            Course::StoppedEarly(stopped.subject.clone())
         } else if service.config().observe_only {
             Course::Observed
         } else if service.is_unconfirmed() {
@@ -231,7 +241,7 @@ impl ClusterState {
         } else if let Some(rule) = failover.blocked_by() {
             return self.course_of_block(service, rule);
         } else if has(FindingKind::STUCK) || has(FindingKind::WRONG_ANSWER) {
-            Course::Stuck(slowest_record(service).map(provider_of))
+            course_of_stuck(service)
         } else if let Some(pending) = service.pending() {
             Course::Steps(pending.to.clone())
         } else if let Some((open, record)) = service.open().zip(slowest_record(service)) {
@@ -306,6 +316,20 @@ impl ClusterState {
 
 /// Nobody who is woken now could be quicker than such a wait.
 const SHORT_WAIT: Duration = Duration::from_mins(2);
+
+fn has(findings: &[Finding], kind: FindingKind) -> bool {
+    findings.iter().any(|finding| finding.kind == kind)
+}
+
+/// The provider is not at fault if somebody else's values hold the switch.
+fn course_of_stuck(service: &ServiceState) -> Course {
+    let record = slowest_record(service);
+    if record.is_some_and(|record| record.foreign_change().is_some()) {
+        Course::Drift
+    } else {
+        Course::Stuck(record.map(provider_of))
+    }
+}
 
 fn are_all_down(service: &ServiceState) -> bool {
     let mut regions = service.config().regions.iter().map(|region| &region.name);

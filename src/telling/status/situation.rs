@@ -26,7 +26,10 @@ impl Situation {
         let priorities = prospects.iter().map(|prospect| prospect.priority);
         let priority = priorities.fold(priority_of(others), Ord::min);
         let (outlook, demand) = match most_pressing(prospects) {
-            Some(pressing) => word_course(&pressing.course),
+            Some(pressing) => {
+                let (outlook, demand) = word_course(&pressing.course);
+                (outlook.map(|it| whose(pressing, prospects) + &it), demand)
+            }
             None => (None, None),
         };
         let time = recovery(prospects).map(|recovery| word_recovery(recovery, now));
@@ -92,7 +95,33 @@ pub(crate) fn word_priority(priority: Priority) -> &'static str {
     }
 }
 
+/// `for shop: `, if a person is needed for some services, and the others have another course.
+fn whose(pressing: &Prospect, prospects: &[Prospect]) -> String {
+    let unsettled = prospects.iter().filter(|it| it.course != Course::Settled);
+    let (alike, others): (Vec<_>, Vec<_>) =
+        unsettled.partition(|it| it.course.rank() == pressing.course.rank());
+    if others.is_empty() || !pressing.needs_person() {
+        return String::new();
+    }
+    format!("for {}: ", Subject::of(alike.iter().map(|it| &it.service)))
+}
+
+/// Where some users wait for a person, the services that need none are counted apart.
 fn word_users(prospects: &[Prospect]) -> String {
+    let waits = |prospect: &Prospect| prospect.users.suffer() && prospect.needs_person();
+    let is_person_needed = prospects.iter().any(waits);
+    let (recovering, others): (Vec<_>, Vec<_>) = prospects
+        .iter()
+        .partition(|it| is_person_needed && it.users.suffer() && !waits(it));
+    let words = word_worst_users(&others);
+    match recovering.len() {
+        0 => words,
+        1 => format!("{words} 1 other service recovers without you."),
+        count => format!("{words} {count} other services recover without you."),
+    }
+}
+
+fn word_worst_users(prospects: &[&Prospect]) -> String {
     let subject = |is_meant: fn(Users) -> bool| {
         let meant = prospects.iter().filter(|it| is_meant(it.users));
         Subject::of(meant.map(|prospect| &prospect.service))
@@ -168,6 +197,10 @@ fn word_course(course: &Course) -> (Option<String>, Option<&'static str>) {
         Course::Drift => (
             "somebody has changed a DNS record".to_owned(),
             Some("check that record"),
+        ),
+        Course::StoppedEarly(region) => (
+            format!("caches keep an address that was stopped too soon in {region}"),
+            Some("start what you have stopped"),
         ),
         Course::Unexplained => (
             "Quorate cannot end that by itself".to_owned(),

@@ -92,15 +92,15 @@ pub(super) fn cached(survey: &Survey<'_>, region: &RegionName) -> Option<Finding
     let finding = survey.finding(FindingKind::CACHED, region.as_str(), text);
     Some(
         finding
-            .because(word_caches(left))
+            .because(word_caches(region, left))
             .with_condition(condition)
             .explained(Some(FindingKind::STOPPED_EARLY)),
     )
 }
 
-pub(super) fn word_caches(left: Duration) -> String {
+pub(super) fn word_caches(region: &RegionName, left: Duration) -> String {
     let left = human_duration(left);
-    format!("resolvers may send users there for another {left}")
+    format!("resolvers may send users to {region} for another {left}")
 }
 
 impl ClusterState {

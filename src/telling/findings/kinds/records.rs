@@ -64,6 +64,8 @@ fn stuck(survey: &Survey<'_>) -> Option<Finding> {
             )
             .with_condition(Condition::Held)
             .with_command(survey.advice(Advice::SwitchShow))
+    } else if survey.service.has_foreign_values() {
+        finding.with_command(survey.advice(Advice::Explain))
     } else if survey.service.error().is_some() {
         finding.with_command(survey.advice(Advice::CheckRecords))
     } else {

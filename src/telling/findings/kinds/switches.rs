@@ -164,8 +164,10 @@ fn word_delivered(
     match (switch.status(), switch.answered()) {
         (SwitchStatus::Observed, Some(observed)) => {
             let took = human_duration(observed.at.since(switch.authorised.at));
+            let is_present = service.primary() == Some(&switch.to);
+            let answers = if is_present { "answers" } else { "answered" };
             let text = format!(
-                "DNS answers {}, {took} after the decision{}{}",
+                "DNS {answers} {}, {took} after the decision{}{}",
                 switch.placement(),
                 skipped_records(service),
                 failed_steps(switch)
@@ -305,7 +307,7 @@ fn moved(survey: &Survey<'_>) -> Option<Finding> {
     };
     let finding = survey
         .finding(FindingKind::MOVED, "", text)
-        .because(cached.map(caches::word_caches))
+        .because(cached.map(|time| caches::word_caches(left, time)))
         .explained(switch(survey).map(|open| open.kind));
     Some(if state.should_go_home(service) {
         finding.with_command(Advice::Home(vec![survey.name.clone()]))
