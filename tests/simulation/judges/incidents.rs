@@ -385,6 +385,7 @@ fn is_witnessed(case: &Case<'_>, server: Servers, at: u64) -> bool {
             fault.slows_log()
                 || matches!(fault, Fault::DiskHangs(_))
                 || *fault == Fault::Pause(seat)
+                || matches!(*fault, Fault::ClosedPort(other) if other != seat)
                 || others.any(|other| fault.drops(seat, other) || fault.drops(other, seat))
         };
         let mut linked = noticed;

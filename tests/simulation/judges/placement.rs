@@ -89,8 +89,8 @@ fn judge_drain(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Co
     if case.is_drained(region) {
         let needs_join = case.is_in_window() && case.file.has("active");
         let is_unheard_since = |at: u64| case.writer(region).reported_at <= at;
-        let may_miss_restore = case.world.restored_at.is_some_and(is_unheard_since)
-            && case.file.has("fence")
+        let may_miss_restore = case.file.has("fence")
+            && case.world.restored_at.is_some_and(is_unheard_since)
             && !case.world.hears_watchdog(case.app, region);
         let limit = unless(needs_join, "a maintenance window")
             .and(unless(

@@ -30,10 +30,11 @@ impl Internet for SharedWorld {
     fn connect(&self, address: SocketAddr) -> io::Result<Connection> {
         let seat = current_machine().expect("only nodes probe").seat;
         let is_https = address.port() == 443;
-        let IpAddr::V4(address) = address.ip() else {
-            unreachable!("all probes use IPv4")
-        };
         let refused = || Err(io::ErrorKind::ConnectionRefused.into());
+        // All probes use IPv4. Only a drill visits the other addresses.
+        let IpAddr::V4(address) = address.ip() else {
+            return refused();
+        };
         let mut world = self.lock();
         if world.faults.has(&Fault::Blind(seat)) {
             return refused();
