@@ -88,7 +88,7 @@ fn end_delay(scene: &Scene<'_>, notice: &Notice) -> u64 {
         scene
             .seen
             .commands_since(0)
-            .any(|it| matches!(it, Command::Deploy(..)))
+            .any(|it| matches!(it, Command::Deploy(..) | Command::Hold(..)))
     };
     let may_flap = || {
         scene.world.inbox.all.iter().filter(is_outage).count() > 1
