@@ -12,6 +12,8 @@ use quorate_proto::v1::{Step, StepProgress, StepStatus, Switch, SwitchStatus};
 use quorate_rules::human_duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// A record that was stuck before this switch counts as stuck until the nameservers answer. So the switch gets this long to end that.
+const TIME_TO_RECOVER: Duration = Duration::from_secs(5);
 
 /// How much progress a person gets.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,6 +34,8 @@ struct Waiter<'w, 's> {
     /// Whether that includes the present step. Each attempt gets its timeout only once.
     has_counted_step: bool,
     stalled: Option<String>,
+    /// The last such reason that the person has got.
+    reported_stall: Option<String>,
 }
 
 pub(super) async fn until_done(
@@ -51,6 +55,7 @@ pub(super) async fn until_done(
         time_of_steps: Duration::ZERO,
         has_counted_step: false,
         stalled: None,
+        reported_stall: None,
     };
     let mut unreachable = None;
     loop {
@@ -130,12 +135,13 @@ impl Waiter<'_, '_> {
             self.note_steps(&switch.steps)?;
             self.note_progress(progress)?;
         }
-        if let Some(why) = &verdict.stalled
-            && verdict.stalled != self.stalled
-        {
-            self.say(&format!("stuck, the cluster keeps trying: {why}"))?;
-        }
         self.stalled = verdict.stalled;
+        if self.since.elapsed() >= TIME_TO_RECOVER && self.stalled != self.reported_stall {
+            self.reported_stall = self.stalled.clone();
+            if let Some(why) = &self.stalled {
+                self.say(&format!("stuck, the cluster keeps trying: {why}"))?;
+            }
+        }
         Ok(())
     }
 

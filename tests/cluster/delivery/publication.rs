@@ -55,3 +55,23 @@ async fn a_switch_is_not_complete_while_a_secondary_answers_the_dead_region() {
     assert_eq!(dns.answers(), ["us"]);
     check_alarm_until_published(&stage, &secondary);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "tier: changed"]
+async fn a_switch_that_ends_a_stall_is_not_called_stuck() {
+    let Some((dns, _secondary)) = Dns::start_with_secondary() else {
+        return;
+    };
+    let stage = Stage::start(&dns).await;
+    stage.run("switch start app --to us --wait=40s").refused(6);
+    stage.wait_for("the switch is stuck", |app| !app["stalled"].is_null());
+
+    let back = stage.run("switch start app --to eu --wait --output table");
+    let was_quick = back.took < Duration::from_secs(5);
+    assert!(back.stderr.contains("observed after"), "{}", back.stderr);
+    assert!(
+        !was_quick || !back.stderr.contains("stuck"),
+        "{}",
+        back.stderr
+    );
+}
