@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::adopt_choice::{Found, split_off_foreign};
+use super::adopt_choice::{Found, is_elsewhere, split_off_foreign};
 use super::background::in_turn;
 use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
@@ -36,6 +36,8 @@ enum Drift {
     Behind(String),
     /// Only a person may overwrite them.
     Foreign(String),
+    /// The same, and no user gets a region of the file from them.
+    Elsewhere(String),
 }
 
 /// Counts the attempts to adopt one revision of a service.
@@ -148,9 +150,12 @@ impl<L: Log> Leader<L> {
 
         let Some(mut to) = placement else {
             // An operator decides: `switch start --override drift` overwrites the values.
-            return self
-                .report_drift(&service, Drift::Foreign(not_one_region(&answers)), &answers)
-                .await;
+            let drift = if Box::pin(self.have_users_left(&service, &readings)).await {
+                Drift::Elsewhere(not_one_region(&answers))
+            } else {
+                Drift::Foreign(not_one_region(&answers))
+            };
+            return self.report_drift(&service, drift, &answers).await;
         };
         if let Some(why) = found.contradiction(&to, self.log.with_state(|it| it.log_time())) {
             let conflict = format!(
@@ -237,6 +242,23 @@ impl<L: Log> Leader<L> {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Whether every record and its nameservers have moved from a region of the file to hosts that the file does not know.
+    async fn have_users_left(
+        &self,
+        service: &ServiceState,
+        readings: &[(Record, Reading)],
+    ) -> bool {
+        let file = service.config();
+        let elsewhere = readings.iter().filter(|read| is_elsewhere(service, read));
+        self.version().skips_foreign_records()
+            && service.placement().is_some()
+            && elsewhere.count() == file.records.len()
+            && !self
+                .publication(&file.name, readings)
+                .await
+                .has_late_nameserver
     }
 
     /// The servers of new records, chosen as for any other write. `None` if the service has changed meanwhile.
@@ -345,13 +367,20 @@ impl<L: Log> Leader<L> {
         found: &[(&Record, Option<&RrSet>)],
     ) -> Result<(), LeadershipLost> {
         let service = before.config().name.clone();
-        let is_foreign = matches!(drift, Drift::Foreign(_));
+        let is_elsewhere = matches!(drift, Drift::Elsewhere(_));
+        let is_foreign = is_elsewhere || matches!(drift, Drift::Foreign(_));
         let text = match drift {
             Drift::None => None,
-            Drift::Behind(text) | Drift::Foreign(text) => Some(clip(&text, TEXT_LIMIT)),
+            Drift::Behind(text) | Drift::Foreign(text) | Drift::Elsewhere(text) => {
+                Some(clip(&text, TEXT_LIMIT))
+            }
         };
         let targets = self.found_targets(&service, found.iter().filter_map(|(_, rrset)| *rrset));
-        if before.drift() == text && before.delivery().found_targets().eq(&targets) {
+        let known = before.delivery();
+        if before.drift() == text
+            && known.found_targets().eq(&targets)
+            && known.is_elsewhere() == is_elsewhere
+        {
             return Ok(());
         }
         match &text {
@@ -363,6 +392,7 @@ impl<L: Log> Leader<L> {
             text,
             is_foreign,
             targets,
+            is_elsewhere,
         })
         .await
         .map(drop)

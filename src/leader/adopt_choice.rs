@@ -19,11 +19,8 @@ pub(super) fn split_off_foreign(
     service: &ServiceState,
     readings: &[(Record, Reading)],
 ) -> [Vec<(Record, Reading)>; 2] {
-    let is_elsewhere = |(record, reading): &(Record, Reading)| {
-        let found = reading.rrset.as_ref();
-        found.is_some_and(|found| service.is_elsewhere(record, found))
-    };
-    let (foreign, own): (Vec<_>, Vec<_>) = readings.iter().cloned().partition(is_elsewhere);
+    let all = readings.iter().cloned();
+    let (foreign, own): (Vec<_>, Vec<_>) = all.partition(|read| is_elsewhere(service, read));
 
     let file = service.config();
     let has_traffic = own.iter().any(|(_, reading)| reading.rrset.is_some());
@@ -32,6 +29,11 @@ pub(super) fn split_off_foreign(
     } else {
         [readings.to_vec(), vec![]]
     }
+}
+
+pub(super) fn is_elsewhere(service: &ServiceState, (record, reading): &(Record, Reading)) -> bool {
+    let found = reading.rrset.as_ref();
+    found.is_some_and(|found| service.is_elsewhere(record, found))
 }
 
 fn is_restored(service: &ServiceState) -> bool {

@@ -98,6 +98,7 @@ async fn the_exit_code_is_11_with_drift_during_a_switch_and_without_a_leader() {
         text,
         is_foreign: false,
         targets: vec![],
+        is_elsewhere: false,
     };
     world.fake.apply(drift(Some("it answers us-east-1".into())));
     world.run(&check).await.ends(11);

@@ -16,6 +16,7 @@ pub struct Facts {
     /// Who has had each service's lease for jobs, in order. `None`: the holder was refused.
     holders: BTreeMap<App, Vec<Option<Region>>>,
     members: pb::ListMembersResponse,
+    overview: pb::GetStatusResponse,
 }
 
 fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
@@ -51,6 +52,11 @@ impl Facts {
                 News::Members(members) if members.leader == Some(members.answered_by) => {
                     self.members = members.clone()
                 }
+                News::Outputs(looks) => {
+                    if let Some(last) = looks.last() {
+                        self.overview = last.status.clone();
+                    }
+                }
                 News::Lease(lease) if !lease.is_for_writes => {
                     let holders = self.holders.entry(lease.app).or_default();
                     if lease.ends.is_some() != (holders.last() == Some(&Some(lease.region))) {
@@ -68,6 +74,7 @@ impl Facts {
         let found = match fact {
             Fact::Answer => seen.calls.last().map(Call::describe_answer),
             Fact::Members(path) => field(&self.members, path)?,
+            Fact::Overview(path) => field(&self.overview, path)?,
             Fact::Voters => Some(list(&seen.voters)),
             Fact::NoticeTexts => Some(list(notices().map(|notice| &notice.text))),
             Fact::Notices(topic) => {

@@ -69,7 +69,7 @@ impl<'r> Summary<'r> {
         });
         let regions = totals(rows);
 
-        let mut services = describe_services(&groups, rows.len());
+        let mut services = describe_services(&groups);
         let worst = groups.first();
         if worst.is_some_and(|worst| worst.iter().all(|row| row.is_deploying)) {
             services += "; a deploy is running";
@@ -230,15 +230,18 @@ fn describe_regions(regions: &[(&RegionName, Totals)], worst: &[Row]) -> Option<
     .or_else(|| name_all(|it| it.is_drained, "drained"))
 }
 
-/// `shop is switching, 39 services have failed over`. Services that are fine are named only if all are.
-fn describe_services(groups: &[&[Row]], total: usize) -> String {
+/// `shop is switching, 39 services have failed over`. Services that are fine are named only if none needs attention.
+fn describe_services(groups: &[&[Row]]) -> String {
+    let is_calm = groups
+        .iter()
+        .all(|group| group[0].condition.severity() == Severity::Calm);
     let mut clauses = vec![];
     for group in groups.iter().take(NAMED_CONDITIONS) {
         let Row {
             condition, name, ..
         } = &group[0];
         let subject = match group.len() {
-            count if *condition == Condition::Fine && count < total => continue,
+            _ if *condition == Condition::Fine && !is_calm => continue,
             1 => name.to_string(),
             count => format!("{count} services"),
         };

@@ -178,6 +178,13 @@ impl Delivery {
         self.changes().any(OutsideChange::has_all_targets) && self.records.iter().all(is_replaced)
     }
 
+    /// Whether the report about the records as a whole says that users get no region of the file.
+    pub fn is_elsewhere(&self) -> bool {
+        self.change
+            .as_ref()
+            .is_some_and(|change| change.is_elsewhere)
+    }
+
     /// Whether others have replaced every record, and none has this target.
     pub fn lacks(&self, target: &TargetName) -> bool {
         self.is_replaced() && self.found_targets().all(|found| found != target)

@@ -121,6 +121,9 @@ pub enum Action {
         /// The regions and servers of the file that users get from them. From version 2 on.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         targets: Vec<TargetName>,
+        /// Whether users get only values that the file does not know. From version 3 on.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_elsewhere: bool,
     },
     /// Stops automatic switches.
     Freeze {

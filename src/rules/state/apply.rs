@@ -168,13 +168,14 @@ impl State {
                 text,
                 is_foreign,
                 targets,
+                is_elsewhere,
             } => self.update(service, |state| {
                 let change = text.clone().map(|what| OutsideChange {
                     what,
                     region: None,
                     is_foreign: *is_foreign,
                     targets: targets.clone(),
-                    is_elsewhere: false,
+                    is_elsewhere: *is_elsewhere,
                     is_out_of_reach: false,
                     unpublished: vec![],
                 });

@@ -133,7 +133,8 @@ impl Impact {
 
     /// The last wave that began before this elapsed time.
     pub(crate) fn wave_before(&self, time: u64) -> Option<Range<u64>> {
-        let earlier = self.down_spans().into_iter().filter(|it| it.start <= time);
+        let spans = self.down_spans().into_iter();
+        let earlier = spans.filter(|span| span.start <= time);
         earlier.max_by_key(|span| span.start)
     }
 

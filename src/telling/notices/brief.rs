@@ -15,7 +15,7 @@ use crate::findings::topic::TopicMeaning;
 use crate::notices::group::{Group, Member};
 use crate::state::ClusterState;
 use crate::status::prospect::{Course, Prospect, Users, priority_of};
-use crate::status::situation::{Situation, most_pressing, word_priority};
+use crate::status::situation::{Situation, most_pressing, subject_of_course, word_priority};
 use crate::wording::spoken::{Subject, sentence};
 
 /// The longest title, in characters. A channel puts the cluster's name and a mark before it.
@@ -350,10 +350,7 @@ pub(super) fn title_of_alarm(prospects: &[Prospect]) -> String {
     let Some(Prospect { course, users, .. }) = most_pressing(prospects) else {
         return String::new();
     };
-    let alike = prospects
-        .iter()
-        .filter(|it| it.course.rank() == course.rank());
-    let subject = Subject::of(alike.map(|prospect| &prospect.service));
+    let subject = subject_of_course(course, prospects);
     let state = match users {
         _ if *course == Course::AllDown => return format!("All regions of {subject} are down"),
         Users::Errors => subject.with("is down", "are down"),
@@ -402,7 +399,17 @@ fn title_of_finding(finding: &Finding, subject: &Subject) -> (String, Option<Str
     } else if fits(&in_own_words) {
         (in_own_words, why)
     } else {
-        // The beginning of a finding says the most.
-        (in_own_words, Some(finding.to_string()))
+        let title = first_clauses(&in_own_words).to_owned();
+        (title, Some(finding.to_string()))
     }
+}
+
+/// As many whole clauses as fit into a title: the beginning of a finding says the most. A service's name alone is no clause.
+fn first_clauses(text: &str) -> &str {
+    let marks = [": ", "; ", ". ", ", and ", ", so "];
+    let ends = marks.iter().flat_map(|mark| text.match_indices(mark));
+    ends.map(|(end, _)| &text[..end])
+        .filter(|clauses| fits(clauses) && clauses.split(' ').count() > 3)
+        .max_by_key(|clauses| clauses.len())
+        .unwrap_or(text)
 }

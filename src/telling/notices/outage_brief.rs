@@ -50,7 +50,9 @@ impl ClusterState {
         // An incident also has the waves whose end people have got already.
         let clock = &self.outages().clock;
         let said = group.first_said.map_or(now, |at| clock.moment(at)).elapsed;
-        let waves = impacts.clone().filter_map(|it| it.wave_before(said));
+        let waves = impacts
+            .clone()
+            .filter_map(|impact| impact.wave_before(said));
         // So has a service that this wave has reached only later.
         let newest = waves.clone().map(|wave| wave.start).max();
         let present = waves.filter(|wave| Some(wave.end) >= newest);

@@ -114,10 +114,11 @@ fn may_lack_records(service: &ServiceState) -> bool {
         && (is_adopting || service.delivery().records().iter().all(is_unseen))
 }
 
-fn has_only_foreign_values(service: &ServiceState) -> bool {
+pub(super) fn has_only_foreign_values(service: &ServiceState) -> bool {
     let delivery = service.delivery();
     let elsewhere = delivery.changes().filter(|change| change.is_elsewhere);
-    service.config().has_records() && elsewhere.count() == service.config().records.len()
+    delivery.is_elsewhere()
+        || service.config().has_records() && elsewhere.count() == service.config().records.len()
 }
 
 fn found_values(

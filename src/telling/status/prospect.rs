@@ -13,6 +13,7 @@ use crate::findings::condition::{Condition, Severity};
 use crate::findings::finding::Finding;
 use crate::findings::kind::FindingKind;
 use crate::state::ClusterState;
+use crate::status::answered::has_only_foreign_values;
 use crate::status::service::{FailoverStatus, failover_status};
 
 /// The worst first.
@@ -137,8 +138,8 @@ impl Prospect {
 pub(crate) fn priority_of(findings: &[Finding]) -> Priority {
     let own = findings
         .iter()
-        .filter(|it| !it.is_planned && it.explained_by.is_none())
-        .filter(|it| it.condition != Condition::Switching);
+        .filter(|finding| !finding.is_planned && finding.explained_by.is_none())
+        .filter(|finding| finding.condition != Condition::Switching);
     match own.map(Finding::severity).min() {
         Some(Severity::Urgent) => Priority::Act,
         Some(Severity::Warning) => Priority::Later,
@@ -152,10 +153,7 @@ impl ClusterState {
         let users = self.users(service, findings);
         let (course, recovery) = match self.wait_for_person(service) {
             Some(course) => (course, None),
-            None if users == Users::Cached && has(findings, FindingKind::STUCK) => {
-                (course_of_stuck(service), None)
-            }
-            None if users == Users::Cached => self.course_of_caches(service),
+            None if users == Users::Cached => self.course_of_caches(service, findings),
             None if users.suffer() => self.course_of_harm(service, findings),
             None => (Course::Settled, None),
         };
@@ -188,7 +186,7 @@ impl ClusterState {
             Some(Condition::DeadServer | Condition::Degraded) => Users::SomeErrors,
             Some(_) if is_shared() && !are_all_down(service) => Users::SomeErrors,
             Some(_) => Users::Errors,
-            None if findings.iter().any(|it| it.kind == FindingKind::CACHED) => Users::Cached,
+            None if has(findings, FindingKind::CACHED) => Users::Cached,
             None if self.are_answers_tested(service) => Users::Served,
             None => Users::Unknown,
         }
@@ -300,9 +298,21 @@ impl ClusterState {
         wall.saturating_add(u64::from(self.resolver_seconds(service)) * 1_000)
     }
 
-    fn course_of_caches(&self, service: &ServiceState) -> (Course, Option<Recovery>) {
+    /// Waiting for the caches helps only if DNS now leads to a region of the file.
+    fn course_of_caches(
+        &self,
+        service: &ServiceState,
+        findings: &[Finding],
+    ) -> (Course, Option<Recovery>) {
+        if has(findings, FindingKind::STUCK) {
+            return (course_of_stuck(service), None);
+        }
+        if has_only_foreign_values(service) {
+            return (Course::Drift, None);
+        }
         let regions = service.config().regions.iter().map(|region| &region.name);
-        let times = regions.filter_map(|it| Some((self.errors_from_caches(service, it)?, it)));
+        let times =
+            regions.filter_map(|region| Some((self.errors_from_caches(service, region)?, region)));
         let Some((left, region)) = times.max() else {
             return (Course::Settled, None);
         };
@@ -321,14 +331,17 @@ fn has(findings: &[Finding], kind: FindingKind) -> bool {
     findings.iter().any(|finding| finding.kind == kind)
 }
 
-/// The provider is not at fault if somebody else's values hold the switch.
 fn course_of_stuck(service: &ServiceState) -> Course {
-    let record = slowest_record(service);
-    if record.is_some_and(|record| record.foreign_change().is_some()) {
+    if is_held_by_foreign_values(service) {
         Course::Drift
     } else {
-        Course::Stuck(record.map(provider_of))
+        Course::Stuck(slowest_record(service).map(provider_of))
     }
+}
+
+/// Then the provider is not at fault. A record that the switch has skipped holds nothing.
+pub(crate) fn is_held_by_foreign_values(service: &ServiceState) -> bool {
+    slowest_record(service).is_some_and(|record| record.foreign_change().is_some())
 }
 
 fn are_all_down(service: &ServiceState) -> bool {

@@ -28,7 +28,8 @@ impl Situation {
         let (outlook, demand) = match most_pressing(prospects) {
             Some(pressing) => {
                 let (outlook, demand) = word_course(&pressing.course);
-                (outlook.map(|it| whose(pressing, prospects) + &it), demand)
+                let whose = whose(pressing, prospects);
+                (outlook.map(|outlook| whose + &outlook), demand)
             }
             None => (None, None),
         };
@@ -82,7 +83,15 @@ impl Situation {
 pub(crate) fn most_pressing(prospects: &[Prospect]) -> Option<&Prospect> {
     prospects
         .iter()
-        .min_by_key(|it| (it.course.rank(), it.users))
+        .min_by_key(|prospect| (prospect.course.rank(), prospect.users))
+}
+
+/// The services that have this kind of course.
+pub(crate) fn subject_of_course(course: &Course, prospects: &[Prospect]) -> Subject {
+    let alike = prospects
+        .iter()
+        .filter(|prospect| prospect.course.rank() == course.rank());
+    Subject::of(alike.map(|prospect| &prospect.service))
 }
 
 /// The next step, where nothing more exact is known.
@@ -97,13 +106,18 @@ pub(crate) fn word_priority(priority: Priority) -> &'static str {
 
 /// `for shop: `, if a person is needed for some services, and the others have another course.
 fn whose(pressing: &Prospect, prospects: &[Prospect]) -> String {
-    let unsettled = prospects.iter().filter(|it| it.course != Course::Settled);
-    let (alike, others): (Vec<_>, Vec<_>) =
-        unsettled.partition(|it| it.course.rank() == pressing.course.rank());
-    if others.is_empty() || !pressing.needs_person() {
-        return String::new();
+    let subject = subject_of_course(&pressing.course, prospects);
+    if pressing.needs_person() && subject.count < unsettled(prospects).count() {
+        format!("for {subject}: ")
+    } else {
+        String::new()
     }
-    format!("for {}: ", Subject::of(alike.iter().map(|it| &it.service)))
+}
+
+fn unsettled(prospects: &[Prospect]) -> impl Iterator<Item = &Prospect> {
+    prospects
+        .iter()
+        .filter(|prospect| prospect.course != Course::Settled)
 }
 
 /// Where some users wait for a person, the services that need none are counted apart.
@@ -112,7 +126,7 @@ fn word_users(prospects: &[Prospect]) -> String {
     let is_person_needed = prospects.iter().any(waits);
     let (recovering, others): (Vec<_>, Vec<_>) = prospects
         .iter()
-        .partition(|it| is_person_needed && it.users.suffer() && !waits(it));
+        .partition(|prospect| is_person_needed && prospect.users.suffer() && !waits(prospect));
     let words = word_worst_users(&others);
     match recovering.len() {
         0 => words,
@@ -123,7 +137,7 @@ fn word_users(prospects: &[Prospect]) -> String {
 
 fn word_worst_users(prospects: &[&Prospect]) -> String {
     let subject = |is_meant: fn(Users) -> bool| {
-        let meant = prospects.iter().filter(|it| is_meant(it.users));
+        let meant = prospects.iter().filter(|prospect| is_meant(prospect.users));
         Subject::of(meant.map(|prospect| &prospect.service))
     };
     let suffering = subject(Users::suffer);
@@ -246,8 +260,9 @@ fn word_block(rule: Rule) -> String {
 
 /// When the last of them is served. `None` unless that is known for all who suffer.
 fn recovery(prospects: &[Prospect]) -> Option<Recovery> {
-    let suffering = prospects.iter().filter(|it| it.course != Course::Settled);
-    let ends: Option<Vec<_>> = suffering.map(|prospect| prospect.recovery).collect();
+    let ends: Option<Vec<_>> = unsettled(prospects)
+        .map(|prospect| prospect.recovery)
+        .collect();
     ends?.into_iter().reduce(|one, other| Recovery {
         wall: one.wall.max(other.wall),
         is_earliest: one.is_earliest || other.is_earliest,

@@ -269,6 +269,7 @@ fn drift_is_explained_first_and_with_its_command() {
             text,
             is_foreign: true,
             targets: vec![],
+            is_elsewhere: false,
         });
         let text = conclusion(&cluster);
         assert!(

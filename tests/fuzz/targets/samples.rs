@@ -98,6 +98,7 @@ pub fn log() -> Vec<Vec<Action>> {
                 text,
                 is_foreign: false,
                 targets: vec![],
+                is_elsewhere: false,
             },
             Action::Freeze {
                 service: Some(name.clone()),

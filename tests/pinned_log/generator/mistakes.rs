@@ -199,6 +199,7 @@ pub fn send_stray_command(cluster: &mut Cluster) {
             text,
             is_foreign: dice.percent(50),
             targets: vec![],
+            is_elsewhere: false,
         },
         4 => Action::Delivery {
             service,

@@ -25,6 +25,7 @@ pub struct Claim {
 pub enum Fact {
     Answer,
     Members(String),
+    Overview(String),
     Voters,
     NoticeTexts,
     /// `begins` or `ends` for each notice of a topic.
@@ -103,6 +104,7 @@ impl Fact {
         let (app, fact) = match *words {
             ["answer"] => return Ok(Self::Answer),
             ["members", path] => return Ok(Self::Members(path.to_owned())),
+            ["overview", path] => return Ok(Self::Overview(path.to_owned())),
             ["voters"] => return Ok(Self::Voters),
             ["notices"] => return Ok(Self::NoticeTexts),
             ["notices", word] => return topic(word).map(Self::Notices),
@@ -143,6 +145,7 @@ impl Fact {
         match self {
             Self::Answer
             | Self::Members(_)
+            | Self::Overview(_)
             | Self::NoticeTexts
             | Self::Open(_)
             | Self::Pages

@@ -13,6 +13,7 @@ use crate::findings::kind::{
 };
 use crate::findings::survey::Survey;
 use crate::status::pointer::Pointer;
+use crate::status::prospect::is_held_by_foreign_values;
 use crate::status::service::drift_origin;
 use crate::wording::Describe;
 
@@ -64,7 +65,7 @@ fn stuck(survey: &Survey<'_>) -> Option<Finding> {
             )
             .with_condition(Condition::Held)
             .with_command(survey.advice(Advice::SwitchShow))
-    } else if survey.service.has_foreign_values() {
+    } else if is_held_by_foreign_values(survey.service) {
         finding.with_command(survey.advice(Advice::Explain))
     } else if survey.service.error().is_some() {
         finding.with_command(survey.advice(Advice::CheckRecords))
