@@ -17,12 +17,9 @@ async fn apply(world: &World, files: &[String], option: &str) -> Said {
         fs::write(directory.path().join(format!("{i:04}.toml")), text).unwrap();
     }
     let path = directory.path().to_str().unwrap();
-    world
-        .run_as(
-            "pipeline-ada",
-            &["service", "apply", path, "--prune", option],
-        )
-        .await
+    // On a busy machine, an unoptimised node needs over ten seconds to plan a large file.
+    let command = ["service", "apply", path, "--prune", option, "--timeout=2m"];
+    world.run_as("pipeline-ada", &command).await
 }
 
 fn shop() -> String {

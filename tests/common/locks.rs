@@ -4,6 +4,9 @@
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
+use std::time::Duration;
+
+pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Waits for the lock of this name.
 pub fn lock(name: &str) -> File {
@@ -19,6 +22,20 @@ pub fn try_lock(name: &str) -> Option<File> {
         Ok(()) => Some(file),
         Err(TryLockError::WouldBlock) => None,
         Err(TryLockError::Error(error)) => panic!("cannot lock {name}: {error}"),
+    }
+}
+
+/// Waits until no test is in the group `rival`, and joins the group `own` for as long as the file is open.
+pub fn join_group(own: &str, rival: &str) -> File {
+    loop {
+        let turn = lock("groups");
+        if try_lock(rival).is_some() {
+            let file = open(own);
+            file.lock_shared().expect("the lock");
+            return file;
+        }
+        drop(turn);
+        std::thread::sleep(RETRY_DELAY);
     }
 }
 

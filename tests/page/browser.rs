@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::common::dns_server::available;
-use crate::common::npm;
+use crate::common::{netns, npm};
 
 /// Later releases of Playwright refuse the Node 18 of Debian 12.
 const PACKAGES: [&str; 2] = ["axe-core@4.14.1", "playwright-core@1.61.1"];
@@ -42,6 +42,7 @@ pub fn converse(
     let script = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/page")
         .join(script);
+    let _addresses = netns::keep_addresses();
     let mut node = Command::new("node");
     node.arg(script)
         .args([tools, screenshots])
