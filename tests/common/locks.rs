@@ -4,14 +4,18 @@
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
-use std::time::Duration;
-
-pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Waits for the lock of this name.
 pub fn lock(name: &str) -> File {
     let file = open(name);
     file.lock().expect("the lock");
+    file
+}
+
+/// Any number of tests can hold this at once, but none beside [`lock`].
+pub fn share(name: &str) -> File {
+    let file = open(name);
+    file.lock_shared().expect("the lock");
     file
 }
 
@@ -22,20 +26,6 @@ pub fn try_lock(name: &str) -> Option<File> {
         Ok(()) => Some(file),
         Err(TryLockError::WouldBlock) => None,
         Err(TryLockError::Error(error)) => panic!("cannot lock {name}: {error}"),
-    }
-}
-
-/// Waits until no test is in the group `rival`, and joins the group `own` for as long as the file is open.
-pub fn join_group(own: &str, rival: &str) -> File {
-    loop {
-        let turn = lock("groups");
-        if try_lock(rival).is_some() {
-            let file = open(own);
-            file.lock_shared().expect("the lock");
-            return file;
-        }
-        drop(turn);
-        std::thread::sleep(RETRY_DELAY);
     }
 }
 

@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use super::locks::join_group;
+use super::locks::share;
 use super::ports::free_port;
 
 static NETS: AtomicU8 = AtomicU8::new(0);
@@ -44,12 +44,8 @@ pub struct Net {
     bridge: String,
     spaces: Vec<String>,
     prefix: [u8; 3],
+    /// Chromium aborts its requests when this machine gets or loses an address.
     _no_browser: File,
-}
-
-/// Chromium aborts all its requests when this machine gets or loses an address. So no bridge exists while this file is open.
-pub fn keep_addresses() -> File {
-    join_group("browsers", "bridges")
 }
 
 fn run(words: &[&str]) -> Result<(), String> {
@@ -90,7 +86,7 @@ impl Net {
         // Interface names hold 15 characters. Two test processes at once get other names.
         let tag = format!("{:x}{number:02x}", pid % 0x10_0000);
         let mut net = Self {
-            _no_browser: join_group("bridges", "browsers"),
+            _no_browser: share("browser"),
             bridge: format!("qb{tag}"),
             spaces: vec![],
             prefix: free_prefix(),

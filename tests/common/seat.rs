@@ -1,12 +1,13 @@
 //! Lets only three clusters of three nodes run at a time. On a small machine more would starve each other.
 
 use std::fs::File;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::locks::{RETRY_DELAY, lock, try_lock};
+use super::locks::{lock, try_lock};
 
 const NODES_OF_A_CLUSTER: usize = 3;
 const NODES_LIMIT: usize = 3 * NODES_OF_A_CLUSTER;
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The right to run one cluster.
 pub struct Seat {

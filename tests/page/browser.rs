@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::common::dns_server::available;
-use crate::common::{netns, npm};
+use crate::common::locks::lock;
+use crate::common::npm;
 
 /// Later releases of Playwright refuse the Node 18 of Debian 12.
 const PACKAGES: [&str; 2] = ["axe-core@4.14.1", "playwright-core@1.61.1"];
@@ -42,7 +43,8 @@ pub fn converse(
     let script = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/page")
         .join(script);
-    let _addresses = netns::keep_addresses();
+    // Each keeps a processor busy, so several would starve each other.
+    let _only_browser = lock("browser");
     let mut node = Command::new("node");
     node.arg(script)
         .args([tools, screenshots])

@@ -6,6 +6,12 @@ import { createInterface } from 'node:readline';
 
 export const report = (place, text) => console.log(`${place}: ${text.replaceAll('\n', ' ')}`);
 
+// The test keeps only this output.
+process.on('uncaughtException', (error) => {
+  report('the script', error.stack);
+  process.exit(1);
+});
+
 let answers = null;
 
 // Asks the test for something, and waits for its answer.

@@ -44,8 +44,12 @@ await once(link.listen(0, host), 'listening');
 const tab = await browser.newPage();
 await tab.goto(`http://${host}:${link.address().port}/`);
 await expectLive(tab, 'behind the link');
+// The page may reconnect at once, and then shows its loss too briefly for a look from outside.
+await tab.evaluate(() => new MutationObserver(() => {
+  if (document.body.innerText.includes('This page has lost its node')) document.documentElement.dataset.wasLost = 'yes';
+}).observe(document.body, { subtree: true, childList: true }));
 for (const upstream of upstreams) upstream.unpipe().destroy();
-await tab.getByText('This page has lost its node').waitFor(PATIENCE);
+await tab.locator('html[data-was-lost]').waitFor(PATIENCE);
 await expectLive(tab, 'after the silence');
 await browser.close();
 process.exit();
