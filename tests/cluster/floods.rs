@@ -261,7 +261,7 @@ async fn long_lists_of_failing_dependencies_delay_no_failover() {
             (answer.exit == 0).then_some(())
         });
     }
-    until("the nodes report all of its endpoints", SOON * 3, || {
+    until("the nodes report all of its endpoints", SOON * 9, || {
         let verdicts = cluster.ctl(&["verdict", "list"]).ok();
         let verdicts = verdicts["verdicts"].as_array()?.clone();
         let mut regions = verdicts

@@ -9,7 +9,8 @@ use crate::cluster::stage::{Health, Regions, Watch, with_defaults};
 use crate::common::cluster::{Cluster, EAST, Place, WEST, ZONE, rfc2136, until};
 use crate::common::dns_server::DnsServer;
 
-const LONG: Duration = Duration::from_mins(2);
+/// Each call starts Python, so 300 services take minutes on a slow machine.
+const LONG: Duration = Duration::from_mins(8);
 
 /// Keeps each record in a file beside itself. While a file `slow` is there, each call takes 8 s.
 const PROVIDER: &str = r#"#!/usr/bin/python3

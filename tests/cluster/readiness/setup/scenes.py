@@ -325,7 +325,7 @@ def cost(world):
 
     world.delegate("moved.zz", "ns.new")
     began = time.monotonic()
-    world.expect(0, [], "service", "apply", "--yes", "services")
+    world.expect(0, [], "service", "apply", "--yes", "--timeout", "2m", "services")
     print(f"service apply of {count} files: {time.monotonic() - began:.1f} s")
     failing = measure(f"{count} services are not protected")
     world.delegate("moved.zz", "ns.old")
