@@ -9,8 +9,9 @@ use crate::cluster::stage::{Health, Regions, Watch, with_defaults};
 use crate::common::cluster::{Cluster, EAST, Place, WEST, ZONE, rfc2136, until};
 use crate::common::dns_server::DnsServer;
 
-/// Each call starts Python, so 300 services take minutes on a slow machine.
-const LONG: Duration = Duration::from_mins(8);
+const LONG: Duration = Duration::from_mins(2);
+/// Each call starts Python, so adopting 300 services takes minutes on a slow machine.
+const SET_UP: Duration = Duration::from_mins(8);
 
 /// Keeps each record in a file beside itself. While a file `slow` is there, each call takes 8 s.
 const PROVIDER: &str = r#"#!/usr/bin/python3
@@ -115,7 +116,7 @@ fn apply_many(cluster: &Cluster, file: &str, names: &[String]) {
             dir.to_str().unwrap(),
         ])
         .ok();
-    until("all services are protected", LONG, || {
+    until("all services are protected", SET_UP, || {
         let list = cluster.ctl(&["verdict", "list"]).json;
         let mut verdicts = list["verdicts"].as_array()?.iter();
         verdicts
