@@ -150,12 +150,7 @@ impl<L: Log> Leader<L> {
 
         let Some(mut to) = placement else {
             // An operator decides: `switch start --override drift` overwrites the values.
-            let drift = if Box::pin(self.have_users_left(&service, &readings)).await {
-                Drift::Elsewhere(not_one_region(&answers))
-            } else {
-                Drift::Foreign(not_one_region(&answers))
-            };
-            return self.report_drift(&service, drift, &answers).await;
+            return Box::pin(self.report_foreign_values(&service, &readings)).await;
         };
         if let Some(why) = found.contradiction(&to, self.log.with_state(|it| it.log_time())) {
             let conflict = format!(
@@ -195,11 +190,7 @@ impl<L: Log> Leader<L> {
             self.report_drift(&service, Drift::Behind(behind), &answers)
                 .await?;
         } else if is_restored && publication.has_late_nameserver {
-            let answered: Vec<_> = publication
-                .answers
-                .iter()
-                .map(|(record, it)| (*record, Some(it)))
-                .collect();
+            let answered = publication.answered();
             let behind = format!(
                 "the provider holds {to}, but has not published it everywhere: {}",
                 describe_answers(&answered)
@@ -244,21 +235,32 @@ impl<L: Log> Leader<L> {
         Ok(())
     }
 
-    /// Whether every record and its nameservers have moved from a region of the file to hosts that the file does not know.
-    async fn have_users_left(
+    /// Logs that the records answer no region. If all have moved to unknown hosts, users leave when the nameservers follow.
+    async fn report_foreign_values(
         &self,
         service: &ServiceState,
         readings: &[(Record, Reading)],
-    ) -> bool {
-        let file = service.config();
+    ) -> Result<(), LeadershipLost> {
+        let (file, held) = (service.config(), answers_of(readings));
+        let what = not_one_region(&held);
         let elsewhere = readings.iter().filter(|read| is_elsewhere(service, read));
-        self.version().skips_foreign_records()
-            && service.placement().is_some()
-            && elsewhere.count() == file.records.len()
-            && !self
-                .publication(&file.name, readings)
-                .await
-                .has_late_nameserver
+        let have_all_moved = self.version().skips_foreign_records()
+            && service.switches().next().is_some()
+            && elsewhere.count() == file.records.len();
+        if !have_all_moved {
+            return self
+                .report_drift(service, Drift::Foreign(what), &held)
+                .await;
+        }
+
+        let publication = self.publication(&file.name, readings).await;
+        let drift = if publication.has_late_nameserver {
+            Drift::Foreign(what)
+        } else {
+            Drift::Elsewhere(what)
+        };
+        self.report_drift(service, drift, &publication.answered())
+            .await
     }
 
     /// The servers of new records, chosen as for any other write. `None` if the service has changed meanwhile.

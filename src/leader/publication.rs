@@ -19,6 +19,16 @@ pub(super) struct Publication<'r> {
     pub has_unpublished_record: bool,
 }
 
+impl Publication<'_> {
+    /// The answers in the form that readings of the providers have.
+    pub fn answered(&self) -> Vec<(&Record, Option<&RrSet>)> {
+        let answers = self.answers.iter();
+        answers
+            .map(|(record, answer)| (*record, Some(answer)))
+            .collect()
+    }
+}
+
 impl<L: Log> Leader<L> {
     /// Compares what the providers hold with what their nameservers answer.
     pub(super) async fn publication<'r>(

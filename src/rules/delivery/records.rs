@@ -178,11 +178,11 @@ impl Delivery {
         self.changes().any(OutsideChange::has_all_targets) && self.records.iter().all(is_replaced)
     }
 
-    /// Whether the report about the records as a whole says that users get no region of the file.
+    /// Whether every record sends its users to hosts that the file does not know.
     pub fn is_elsewhere(&self) -> bool {
-        self.change
-            .as_ref()
-            .is_some_and(|change| change.is_elsewhere)
+        let leads_away = |change: Option<&OutsideChange>| change.is_some_and(|it| it.is_elsewhere);
+        let mut changes = self.records.iter().map(RecordDelivery::change);
+        leads_away(self.change.as_ref()) || !self.records.is_empty() && changes.all(leads_away)
     }
 
     /// Whether others have replaced every record, and none has this target.

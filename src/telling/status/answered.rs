@@ -19,7 +19,7 @@ impl ClusterState {
             are_answers_known(service)
                 && self.is_answered(service, &TargetName::region(region))
                 && !is_awaited(service, region)
-                && !has_only_foreign_values(service)
+                && !service.delivery().is_elsewhere()
         };
         regions.filter(is_answered).collect()
     }
@@ -112,13 +112,6 @@ fn may_lack_records(service: &ServiceState) -> bool {
     let is_adopting = service.open().is_some_and(|it| it.cause == Cause::Adopt);
     !service.is_only_observed()
         && (is_adopting || service.delivery().records().iter().all(is_unseen))
-}
-
-pub(super) fn has_only_foreign_values(service: &ServiceState) -> bool {
-    let delivery = service.delivery();
-    let elsewhere = delivery.changes().filter(|change| change.is_elsewhere);
-    delivery.is_elsewhere()
-        || service.config().has_records() && elsewhere.count() == service.config().records.len()
 }
 
 fn found_values(

@@ -13,7 +13,6 @@ use crate::findings::condition::{Condition, Severity};
 use crate::findings::finding::Finding;
 use crate::findings::kind::FindingKind;
 use crate::state::ClusterState;
-use crate::status::answered::has_only_foreign_values;
 use crate::status::service::{FailoverStatus, failover_status};
 
 /// The worst first.
@@ -307,7 +306,7 @@ impl ClusterState {
         if has(findings, FindingKind::STUCK) {
             return (course_of_stuck(service), None);
         }
-        if has_only_foreign_values(service) {
+        if service.delivery().is_elsewhere() {
             return (Course::Drift, None);
         }
         let regions = service.config().regions.iter().map(|region| &region.name);
