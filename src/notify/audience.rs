@@ -131,7 +131,10 @@ impl Channel {
             return false;
         };
         if self.is_pager() {
-            brief.priority == Priority::Good && notice.ends.is_none()
+            // Users may be served before the pager has heard that the outage has reached their service.
+            let has_spread = matches!(&notice.audience, Audience::People(summary)
+                if summary.occasion == Occasion::News && summary.topics.contains("region-down"));
+            brief.priority == Priority::Good && notice.ends.is_none() && !has_spread
         } else {
             brief.is_repetition && !self.is_for_programs()
         }

@@ -334,12 +334,16 @@ impl Group {
         if down.clone().next().is_none() && stage != Stage::Harm && may_end {
             return Some(Occasion::End);
         }
+        let has_spread = down.any(Member::is_news);
         if self.was_urgent() && stage == Stage::Served {
-            return Some(Occasion::Progress);
+            return Some(if has_spread {
+                Occasion::News
+            } else {
+                Occasion::Progress
+            });
         }
-        let is_news = self.summaries == 0
-            || down.any(Member::is_news)
-            || stage == Stage::Harm && !self.was_urgent();
+        let is_news =
+            self.summaries == 0 || has_spread || stage == Stage::Harm && !self.was_urgent();
         if is_news && now.since(self.last_summary) >= self.pause() {
             return Some(Occasion::News);
         }

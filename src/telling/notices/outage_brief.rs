@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_rules::{
-    Brief, Failback, Occasion, Priority, RegionName, Sabotage, ServiceName, ServiceState,
+    Brief, ENDLESS, Failback, Occasion, Priority, RegionName, Sabotage, ServiceName, ServiceState,
     TargetName, name_all, name_some,
 };
 
@@ -218,19 +218,38 @@ impl Outage<'_> {
         Some(format!("Users had errors for {time}."))
     }
 
+    /// Whether the region is down only for services that had no users there. It may have come back for the others.
+    fn is_down_only_as_standby(&self) -> bool {
+        let is_untouched = |service: &&ServiceState| {
+            let name = &service.config().name;
+            let incident = self.state.incidents.current(name, self.region);
+            incident.is_some_and(|(_, impact)| {
+                impact.moves.is_empty() && impact.affected.sum(0, ENDLESS).is_zero()
+            })
+        };
+        let (down, up): (Vec<_>, Vec<_>) =
+            self.services.iter().partition(|it| self.is_down_for(it));
+        !down.is_empty() && !up.is_empty() && down.into_iter().all(is_untouched)
+    }
+
     /// No user suffers, and the outage goes on.
     fn served(&self) -> Brief {
         let region = self.region;
         let is_down = |service: &ServiceState| self.is_down_for(service);
-        let (down, errors) = (self.subject(is_down), self.past_errors());
+        let down = self.subject(is_down);
+        let (errors, was_urgent) = if self.is_down_only_as_standby() {
+            (None, false)
+        } else {
+            (self.past_errors(), self.group.was_urgent())
+        };
         let is_up_in_part = self.services.iter().all(|it| it.is_partly_up(region));
         let is_known = self.prospects.iter().all(|it| it.users == Users::Served);
         let title = match self.destination(is_down) {
             _ if down.count == 0 => format!("Region {region} is up again, after several failures"),
-            _ if errors.is_none() && !self.group.was_urgent() && is_up_in_part => {
+            _ if errors.is_none() && !was_urgent && is_up_in_part => {
                 format!("Standby region {region} has lost a server for {down}")
             }
-            _ if errors.is_none() && !self.group.was_urgent() => {
+            _ if errors.is_none() && !was_urgent => {
                 format!("Standby region {region} is down for {down}")
             }
             Some(to) if is_known => {
@@ -262,7 +281,7 @@ impl Outage<'_> {
         } else {
             format!("Not urgent, but there is no standby until you repair {region}.")
         };
-        let priority = if self.group.was_urgent() {
+        let priority = if was_urgent {
             Priority::Good
         } else {
             Priority::Later

@@ -4,7 +4,7 @@ use quorate::rules::Version;
 use serde_json::json;
 
 use super::killed::kill_conversions;
-use super::rolling::{leader_last, take_version, upgrade, version, wait_until_all_are_well};
+use super::rolling::{leader_last, take_version, version, wait_until_all_are_well};
 use super::stage::{FIRST, FOURTH, SECOND, Stage, THIRD};
 use super::unfinished::{ACTION, Unfinished};
 use crate::cluster::stage::Watch;
@@ -154,7 +154,10 @@ async fn a_node_that_was_left_out_is_refused_until_it_is_upgraded() {
     });
     stage.fail_over();
 
-    upgrade(&mut stage, left_out);
+    // It has stopped by itself if the leader sent it the new version before the leader had heard of its release.
+    stage.cluster.node(left_out).kill();
+    stage.install(left_out);
+    stage.cluster.node(left_out).start();
     wait_until_all_are_well(&stage);
     stage.cluster.check_hashes();
 }
