@@ -241,7 +241,8 @@ impl<L: Log> Leader<L> {
         service: &ServiceState,
         readings: &[(Record, Reading)],
     ) -> Result<(), LeadershipLost> {
-        let (file, held) = (service.config(), answers_of(readings));
+        let file = service.config();
+        let held = answers_of(readings);
         let what = not_one_region(&held);
         let elsewhere = readings.iter().filter(|read| is_elsewhere(service, read));
         let have_all_moved = self.version().skips_foreign_records()

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Node;
 use super::news_pace::NewsPace;
-use quorate_api::cluster::Membership;
+use quorate_api::cluster::{Membership, Proposer};
 use quorate_api::findings;
 use quorate_base::runtime::run_blocking;
 use quorate_notify::Channel;
@@ -130,12 +130,16 @@ impl Node {
         let news = state.news_with(own.clone());
         let open: BTreeSet<&Topic> = state.notices().open().collect();
         since.retain(|topic, _| news.contains_key(topic) || state.keeps_notice_delay(topic));
+        let now_if_forwarding = self.time_as_leader().filter(|_| self.forwarders.exist());
         let mut changes = vec![];
         for topic in open
             .iter()
             .copied()
             .filter(|topic| !news.contains_key(topic))
         {
+            if now_if_forwarding.is_some_and(|now| state.end_awaits_forwarding(topic, now)) {
+                continue;
+            }
             // A new leader has not yet had the time to find a member silent.
             let is_about_member = matches!(topic, Topic::Node(_) | Topic::Certificate(_));
             if is_about_member && leading_for < MEMBERS_KNOWN_AFTER {
@@ -160,7 +164,10 @@ impl Node {
                 continue;
             }
             let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
-            if state.is_notice_due(&topic, began.elapsed()) {
+            let is_held = |now| state.beginning_awaits_forwarding(&topic, now);
+            if state.is_notice_due(&topic, began.elapsed())
+                && !now_if_forwarding.is_some_and(is_held)
+            {
                 due.insert(topic, text);
             } else {
                 waiting.push(topic);

@@ -132,9 +132,9 @@ impl Channel {
         };
         if self.is_pager() {
             // Users may be served before the pager has heard that the outage has reached their service.
-            let has_spread = matches!(&notice.audience, Audience::People(summary)
-                if summary.occasion == Occasion::News && summary.topics.contains("region-down"));
-            brief.priority == Priority::Good && notice.ends.is_none() && !has_spread
+            let is_news =
+                matches!(&notice.audience, Audience::People(it) if it.is_news_of_outage());
+            brief.priority == Priority::Good && notice.ends.is_none() && !is_news
         } else {
             brief.is_repetition && !self.is_for_programs()
         }

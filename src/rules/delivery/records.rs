@@ -181,8 +181,11 @@ impl Delivery {
     /// Whether every record sends its users to hosts that the file does not know.
     pub fn is_elsewhere(&self) -> bool {
         let leads_away = |change: Option<&OutsideChange>| change.is_some_and(|it| it.is_elsewhere);
+        if leads_away(self.change.as_ref()) {
+            return true;
+        }
         let mut changes = self.records.iter().map(RecordDelivery::change);
-        leads_away(self.change.as_ref()) || !self.records.is_empty() && changes.all(leads_away)
+        !self.records.is_empty() && changes.all(leads_away)
     }
 
     /// Whether others have replaced every record, and none has this target.

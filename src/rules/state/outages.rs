@@ -92,7 +92,9 @@ impl State {
             | Action::TtlFound { service, .. }
             | Action::Forwarded { service, .. }
             | Action::RemoveService { service } => [service.clone()].into(),
-            Action::Drift { service, .. } if version.has_briefs() => [service.clone()].into(),
+            Action::Drift { service, .. } if version.skips_foreign_records() => {
+                [service.clone()].into()
+            }
             Action::RaiseVersion(_) if version.dates_outages() => {
                 self.services.keys().cloned().collect()
             }

@@ -67,6 +67,13 @@ pub struct Summary {
     pub channel: Option<String>,
 }
 
+impl Summary {
+    /// Whether it is sent because an outage has begun, spread or got worse.
+    pub fn is_news_of_outage(&self) -> bool {
+        self.occasion == Occasion::News && self.topics.contains("region-down")
+    }
+}
+
 /// The groups that a new notice joins: the common one of its kind, and that of each channel.
 #[derive(Clone, Copy)]
 pub(crate) struct Grouping<'g> {

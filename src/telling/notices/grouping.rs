@@ -47,6 +47,8 @@ impl ClusterState {
             topic,
             text,
         };
+        let mut due = Vec::from_iter(due);
+        due.sort_by(|(one, _), (other, _)| place_of(one).cmp(place_of(other)));
         due.into_iter().map(begin).collect()
     }
 
@@ -171,5 +173,13 @@ impl ClusterState {
             let mut others = incident.services.iter().filter(|(other, _)| *other != name);
             others.any(|(_, it)| it.ended.is_some() && it.awaits_way_back(&incident.region))
         })
+    }
+}
+
+/// A switch gets no notice after a later one. So it keeps its place among the switches, also if it is planned.
+fn place_of(topic: &Topic) -> &Topic {
+    match topic.plain() {
+        switch @ Topic::Switch { .. } => switch,
+        _ => topic,
     }
 }

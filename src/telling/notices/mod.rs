@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `news` | which notices should be open |
+//! | `news`, `forwarding` | which notices should be open, and which wait a moment |
 //! | `book`, `open`, `apply`, `restored` | which are open and which were sent, after each entry and after a restore |
 //! | `pager_keys` | by which key a pager knows each |
 //! | `brief`, `outage_brief`, `switch_brief` | the title and the three lines that people get |
@@ -11,6 +11,7 @@
 pub(crate) mod apply;
 pub(crate) mod book;
 pub(crate) mod brief;
+pub(crate) mod forwarding;
 pub(crate) mod group;
 pub(crate) mod grouping;
 pub(crate) mod news;

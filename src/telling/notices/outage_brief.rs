@@ -227,9 +227,9 @@ impl Outage<'_> {
                 impact.moves.is_empty() && impact.affected.sum(0, ENDLESS).is_zero()
             })
         };
-        let (down, up): (Vec<_>, Vec<_>) =
-            self.services.iter().partition(|it| self.is_down_for(it));
-        !down.is_empty() && !up.is_empty() && down.into_iter().all(is_untouched)
+        let down = || self.services.iter().filter(|it| self.is_down_for(it));
+        let is_down_for_some = (1..self.services.len()).contains(&down().count());
+        is_down_for_some && down().all(is_untouched)
     }
 
     /// No user suffers, and the outage goes on.

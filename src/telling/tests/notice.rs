@@ -130,3 +130,19 @@ fn a_site_that_sees_nothing_protects_nothing() {
             .contains_key(&Topic::NotProtected("app".parse().unwrap()))
     );
 }
+
+#[test]
+fn a_planned_switch_gets_its_notice_although_a_later_one_is_due_with_it() {
+    let mut cluster = Cluster::serving(&[service("app", &["west", "east"])]);
+    let switch = |epoch| Topic::Switch {
+        service: "app".parse().unwrap(),
+        epoch: Epoch(epoch),
+    };
+    let topics = [Topic::Planned(Box::new(switch(2))), switch(3)];
+    let due = topics.clone().map(|topic| (topic, "a switch".to_owned()));
+
+    let changes = cluster.state.begin_notices(due.into(), &[]);
+    cluster.apply(Action::Notices(changes));
+
+    assert!(cluster.state.notices.open().eq(&topics));
+}

@@ -155,7 +155,12 @@ async fn a_node_that_was_left_out_is_refused_until_it_is_upgraded() {
     stage.fail_over();
 
     // It has stopped by itself if the leader sent it the new version before the leader had heard of its release.
-    stage.cluster.node(left_out).kill();
+    let node = stage.cluster.node(left_out);
+    if node.ended().is_some() {
+        node.kill();
+    } else {
+        node.terminate();
+    }
     stage.install(left_out);
     stage.cluster.node(left_out).start();
     wait_until_all_are_well(&stage);

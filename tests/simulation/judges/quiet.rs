@@ -7,6 +7,7 @@ use super::court::{Court, Excuse, unless};
 use super::notices::region_in;
 use crate::simulation::script::{Command, Region};
 use crate::simulation::world::inbox::Notice;
+use crate::simulation::world::records::StoredRecord;
 
 const CHECK: &str = "17/quiet";
 
@@ -85,8 +86,14 @@ fn may_have_users(case: &Case<'_>, region: Region) -> Result<(), Excuse> {
     // With slow disks, the page about the last users comes after they have left.
     let lately = case.ago(20_000 + case.slowness());
     let mut routes = case.routes().into_iter();
+    // The API shows the switch that has changed a record only at its next answer.
+    let held_it_at_last_read = |(_, record): (_, &StoredRecord)| {
+        let held = record.held_at(case.poll.asked);
+        held.is_some_and(|held| held.traffic.servers.meets(region.servers()))
+    };
     let may_be_answered = case.world.records.served(case.app).meets(region.servers())
         || routes.any(|route| route.traffic.servers.meets(region.servers()))
+        || case.records().any(held_it_at_last_read)
         || case.service.switches_since(lately).next().is_some()
         || case.service.verdict.phase() != Phase::Serving
         || case.poll.primary == Some(region)
