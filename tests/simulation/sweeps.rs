@@ -2,6 +2,7 @@
 
 use super::library::mismatch;
 use super::process::{self, side_by_side};
+use super::script::Seconds;
 
 fn check(scripts: impl IntoIterator<Item = String, IntoIter: Send>) {
     let failures = side_by_side(scripts.into_iter().enumerate(), |(seed, text)| {
@@ -29,12 +30,18 @@ fn disaster([application, table, leader]: [u64; 3], needs_table: bool) -> String
     ];
     lines.sort_by_key(|(at, _)| *at);
     let lines = lines
-        .map(|(at, event)| format!("{} {event}\n", super::script::Seconds(at)))
+        .map(|(at, event)| format!("{} {event}\n", Seconds(at)))
         .concat();
-    // The gate counts until the verdict. While the table lives, the stated loss counts on until the decision.
-    let loss = if table > outage { "5.25" } else { "5.001" };
+    let longest_loss = match outage.checked_sub(table) {
+        // While the table lives, the stated loss counts on until the decision.
+        None => 5_250,
+        Some(..=10_000) => 5_001,
+        // An application that outlives its table for longer may have taken writes until its verdict.
+        Some(outlived) => outlived + 9_000,
+    };
     format!(
-        "service app table=yes max_replication_lag=5s interval=2s timeout=1s\n{lines}until loss app below {loss}"
+        "service app table=yes max_replication_lag=5s interval=2s timeout=1s\n{lines}until loss app below {}",
+        Seconds(longest_loss)
     )
 }
 
@@ -95,7 +102,7 @@ fn a_leader_that_dies_at_any_moment_of_a_switch_costs_only_time() {
         format!(
             "service app\n0 {cause}\n{} power-off leader\n{again}until status app active_region is us\n\
              until status app phase is serving\nexpect history app is eu us",
-            super::script::Seconds(at)
+            Seconds(at)
         )
     }));
 }
@@ -161,7 +168,7 @@ fn short_outages_move_traffic_only_if_the_policy_says_so() {
             let outcomes = side_by_side(0..runs, |seed| {
                 let script = format!(
                     "seed {seed}\nservice app interval=2s {policy}\n{} {trouble}\nwait 10",
-                    super::script::Seconds(seed * 20)
+                    Seconds(seed * 20)
                 );
                 process::run(&script.parse().unwrap())
             });
